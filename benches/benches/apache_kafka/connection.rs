@@ -26,7 +26,9 @@ fn version<R: Request>() -> i16 {
     match R::API {
         Api::Produce | Api::Metadata => 8,
         Api::Fetch => 11,
-        Api::CreateTopics | Api::ListOffsets => 4,
+        Api::CreateTopics | Api::ListOffsets | Api::ListGroups => 4,
+        Api::OffsetCommit | Api::OffsetFetch => 7,
+        Api::FindCoordinator => 2,
         other => unreachable!("the benchmark sends no {other:?}"),
     }
 }

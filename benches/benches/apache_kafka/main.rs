@@ -6,7 +6,7 @@
 //!
 //! Goals: against Kafka with syncs, four times the throughput and a quarter of the p99. Against its
 //! defaults, the same throughput for writing and for a cold read. With three replicas, 1,000
-//! partitions keep 0.9 of the throughput of 100.
+//! partitions keep 0.9 of the throughput of 100. A lag monitor takes no longer than on Kafka.
 
 #![expect(clippy::cast_precision_loss, reason = "rates are only displayed")]
 
@@ -14,6 +14,7 @@ mod brokers;
 mod connection;
 mod consumer;
 mod java;
+mod lag_monitor;
 mod topic;
 
 use std::fs::File;
@@ -21,11 +22,12 @@ use std::time::Duration;
 
 use brokers::Brokers;
 use java::Java;
+use lag_monitor::LagMonitor;
 use palisade_benches::figure::{Goal, Relation};
 use palisade_benches::machine::BusyTime;
 use palisade_benches::ratio::{Comparison, RatioTable, is_measuring, is_wanted, rounds, scaled};
 use palisade_benches::scratch::Scratch;
-use palisade_benches::stopwatch::Stopwatch;
+use palisade_benches::stopwatch::{Stopwatch, pause};
 use topic::{RECORD_BYTES, Topic};
 
 /// A round of writing ends after this time, or this many records on all replicas together.
@@ -37,6 +39,9 @@ const PACED_BATCHES: u64 = 200;
 
 /// The records of one run of Kafka's tools.
 const TOOL_RECORDS: u64 = 200_000;
+
+/// The scrapes of a lag monitor during which the JVM compiles its hot code.
+const WARM_UP_SCRAPES: u64 = 50;
 
 /// A row's name and unit, and its goals against Kafka with syncs and with its defaults.
 type Row = (&'static str, &'static str, [Option<Goal>; 2]);
@@ -137,7 +142,49 @@ fn compare_partitions(table: &mut RatioTable) {
     table.alternate(comparison, || produce_round(&many).1, || produce_round(&few).1);
 }
 
+/// Times a lag monitor's scrape, for groups that are idle and for groups that have just committed.
+fn compare_lag_monitors(table: &mut RatioTable, java: &Java) {
+    let work = "offsets of 100 groups among 1,000 topics";
+    if !is_wanted(work) {
+        return;
+    }
+    let scratch = Scratch::new(env!("CARGO_TARGET_TMPDIR"));
+    let brokers = [
+        Brokers::palisade(scratch.join("palisade"), 1),
+        Brokers::kafka(java, scratch.join("kafka"), 1),
+    ];
+    let [mut palisade, mut kafka] =
+        brokers.each_ref().map(|broker| LagMonitor::new(broker, scaled(1_000), scaled(100)));
+    for monitor in [&mut palisade, &mut kafka] {
+        monitor.commit();
+        // Both brokers are still creating the topics' logs.
+        pause(Duration::from_millis(scaled(10_000)));
+        (0..scaled(WARM_UP_SCRAPES)).for_each(|_| monitor.scrape());
+    }
+    for (groups, commits) in [("idle", false), ("after a commit of each", true)] {
+        let round = |monitor: &mut LagMonitor| {
+            if commits {
+                monitor.commit();
+            }
+            // A monitor's scrapes are far apart, so it gains nothing from a short-lived cache.
+            pause(Duration::from_millis(scaled(2_000)));
+            let clock = Stopwatch::start();
+            monitor.scrape();
+            clock.elapsed().as_secs_f64() * 1e3
+        };
+        let comparison = Comparison {
+            work: format!("{work}, {groups}"),
+            unit: "ms",
+            beside: "Kafka's defaults",
+            relation: Relation::Ratio,
+            goal: Some(Goal::RelationAtMost(1.0)),
+        };
+        table.alternate(comparison, || round(&mut palisade), || round(&mut kafka));
+    }
+}
+
 fn compare_with_kafka(table: &mut RatioTable, java: &Java) {
+    compare_lag_monitors(table, java);
     for (replicas, name) in [(1, "one replica"), (3, "three replicas")] {
         for partitions in [100, 1_000] {
             let work = format!("{name}, {partitions} partitions");
