@@ -4,7 +4,8 @@ use std::io::Write;
 
 use crate::batch::{LENGTH_END, set_crc};
 use crate::{
-    Batch, BatchBuilder, BatchError, Compression, HEADER_BYTES, RECORDS_BYTES_MAX, set_append_time,
+    Batch, BatchBuilder, BatchError, Compression, HEADER_BYTES, RECORDS_BYTES_MAX, empty_batch,
+    set_append_time,
 };
 
 fn plain() -> Vec<u8> {
@@ -156,6 +157,23 @@ fn retained_records_keep_their_offsets_in_every_codec() {
         assert_eq!((left, batch.span(), batch.validate_keyed()), (vec![(1, 1), (3, 3)], 4, Ok(3)));
         assert_eq!(Batch::parse(&bytes).err(), Some(BatchError::Count), "no producer may send it");
     }
+}
+
+#[test]
+fn stretched_batch_keeps_its_records_and_an_empty_one_takes_one_offset() {
+    let bytes = plain();
+    let batch = Batch::parse(&bytes).unwrap();
+
+    let stretched = batch.stretched(900);
+    let empty = empty_batch(7, 3);
+
+    let parsed = Batch::parse_compacted(&stretched).unwrap();
+    assert_eq!((parsed.span(), parsed.count()), (900, batch.count()));
+    assert_eq!(parsed.validate(), batch.validate());
+    assert_eq!(batch.stretched(0), bytes);
+    assert_eq!(empty[..17], *b"\0\0\0\0\0\0\0\x07\0\0\0\x31\0\0\0\x03\x02");
+    assert_eq!((&empty[21..27], &empty[57..]), (&[0; 6][..], &[0; 4][..]));
+    assert_eq!(reseal(empty.clone()), empty);
 }
 
 /// The second half of the records repeats the first, further back than zstd looks by default.
