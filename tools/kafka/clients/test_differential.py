@@ -12,7 +12,7 @@ from cluster import Cluster
 from drivers import confluent, program
 
 SEEDS = os.environ.get("PALISADE_DIFFERENTIAL", "0 4").split()
-HISTORIES = os.environ.get("PALISADE_DIFFERENTIAL", "0 12").split()
+HISTORIES = os.environ.get("PALISADE_DIFFERENTIAL", "0 24").split()
 FLAGS = "--kafka-auto-create-topics false --kafka-initial-rebalance-delay-ms 0"
 
 

@@ -41,6 +41,7 @@ func (s *script) config() (string, *string) {
 		{"local.retention.ms", "-3"}, {"flush.messages", "0"}, {"segment.index.bytes", "3"},
 		{"message.timestamp.before.max.ms", "9000000000000"}, {"remote.storage.enable", "true"},
 		{"compression.lz4.level", "18"}, {"min.cleanable.dirty.ratio", "1.5"}, {"flush.ms", "0.5"},
+		{"compression.gzip.level", "0"}, {"retention.bytes", "-2"},
 	}...)
 	return pair[0], &pair[1]
 }

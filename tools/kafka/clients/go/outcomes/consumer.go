@@ -5,7 +5,6 @@ package main
 import (
 	"crypto/rand"
 	"maps"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -61,12 +60,9 @@ func (c *consumer) reconcile(m *member) {
 			}
 		}
 	}
-	for _, p := range slices.Collect(maps.Keys(m.positions)) {
-		if !partitions[p] {
-			m.group.noteRevoked(p)
-		}
+	if m.hold(partitions) {
+		m.group.noteRevoked()
 	}
-	m.hold(partitions)
 }
 
 // findTopics drops the positions in a topic that has got another id.

@@ -15,11 +15,11 @@ type group struct {
 	// The script holds this while it changes topics.
 	topicsChange sync.RWMutex
 
-	mutex    sync.Mutex
-	held     map[*member]map[partition]bool
-	faults   map[string]bool
-	revoked  map[string]bool
-	isShared bool
+	mutex     sync.Mutex
+	held      map[*member]map[partition]bool
+	faults    map[string]bool
+	isRevoked bool
+	isShared  bool
 }
 
 func (g *group) noteHeld(m *member, partitions map[partition]bool) {
@@ -40,10 +40,10 @@ func (g *group) noteFault(format string, code int16) {
 	g.faults[fmt.Sprintf(format, code)] = true
 }
 
-func (g *group) noteRevoked(p partition) {
+func (g *group) noteRevoked() {
 	g.mutex.Lock()
 	defer g.mutex.Unlock()
-	g.revoked[p.topic] = true
+	g.isRevoked = true
 }
 
 // holders counts the members that hold each partition.
@@ -62,8 +62,8 @@ func (g *group) holders() map[partition]int {
 // events is what has happened during one step.
 type events struct {
 	faults []string
-	// The topics of which a member of KIP-848 has lost a partition.
-	revoked map[string]bool
+	// Whether a member of KIP-848 has lost a partition.
+	isRevoked bool
 	// Whether two members have held a partition at once.
 	isShared bool
 }
@@ -71,7 +71,7 @@ type events struct {
 func (g *group) takeEvents() events {
 	g.mutex.Lock()
 	defer g.mutex.Unlock()
-	taken := events{slices.Sorted(maps.Keys(g.faults)), g.revoked, g.isShared}
-	g.faults, g.revoked, g.isShared = map[string]bool{}, map[string]bool{}, false
+	taken := events{slices.Sorted(maps.Keys(g.faults)), g.isRevoked, g.isShared}
+	g.faults, g.isRevoked, g.isShared = map[string]bool{}, false, false
 	return taken
 }

@@ -21,7 +21,7 @@ const (
 // step is what was done, and the broker's direct answer.
 type step struct {
 	action, answer string
-	newTopic       string
+	addsTopic      bool
 	deletesTopic   bool
 }
 
@@ -35,8 +35,7 @@ func pick[T any](w *world, choices ...T) T {
 	return choices[w.IntN(len(choices))]
 }
 
-func (w *world) pickSeat() (*seat, string) {
-	index := w.IntN(len(w.seats))
+func (w *world) seat(index int) (*seat, string) {
 	s := &w.seats[index]
 	return s, fmt.Sprintf("%d (static %t, classic %t)", index, s.instance != nil, s.isClassic)
 }
@@ -47,20 +46,24 @@ func (w *world) pickPartition() partition {
 }
 
 func joinOrRestart(w *world) step {
-	s, name := w.pickSeat()
+	return w.restart(w.IntN(len(w.seats)))
+}
+
+func (w *world) restart(index int) step {
+	s, name := w.seat(index)
 	w.stop(s, true)
 	w.start(s)
 	return step{action: "start " + name}
 }
 
 func leave(w *world) step {
-	s, name := w.pickSeat()
+	s, name := w.seat(w.IntN(len(w.seats)))
 	w.stop(s, false)
 	return step{action: "stop " + name}
 }
 
 func changeProtocol(w *world) step {
-	s, name := w.pickSeat()
+	s, name := w.seat(w.IntN(len(w.seats)))
 	// If a static member replaces the last one of KIP-848, Kafka leaves the group without a leader.
 	all, classic := w.members()
 	w.stop(s, s.isClassic || all-classic > 1)
@@ -99,7 +102,7 @@ func createOrRecreate(w *world) step {
 		"segment.ms":                fmt.Sprint(segmentAge.Milliseconds()),
 		"min.cleanable.dirty.ratio": "0.0",
 	}}
-	done := step{action: "create", newTopic: name}
+	done := step{action: "create", addsTopic: true}
 	if old := w.existing[name]; old != nil {
 		created.partitions = pick(w, old.partitions, old.partitions, created.partitions)
 		w.remove(name)

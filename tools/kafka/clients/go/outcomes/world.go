@@ -199,19 +199,20 @@ func (w *world) state(p partition) string {
 // play takes the next step, and returns it with its outcome.
 func (w *world) play(number int) (action, outcome string) {
 	take := steps[w.IntN(len(steps))]
+	// Every history begins with two members, of which the first restarts before a topic changes.
 	switch number {
-	case 0:
+	case 0, 4:
 		take = createOrRecreate
-	case 1, 2:
-		take = joinOrRestart
+	case 1, 2, 3:
+		take = func(w *world) step { return w.restart(number % 2) }
 	case stepsPerSeed - 1:
 		take = compact
 	}
 	step := take(w)
 	outcome = step.answer + " " + w.settle()
 	seen := w.group.takeEvents()
-	if all, classic := w.members(); step.newTopic != "" && all > 0 && classic == 0 {
-		outcome += fmt.Sprint(" revoked: ", seen.revoked[step.newTopic])
+	if all, classic := w.members(); step.addsTopic && all > 0 && classic == 0 {
+		outcome += fmt.Sprint(" revoked: ", seen.isRevoked)
 	}
 	// Members learn one after another that a name stands for a new topic.
 	if !step.deletesTopic {
