@@ -34,10 +34,11 @@ def test_lowering_the_quorum_ends_an_outage(cluster: Cluster, name: str) -> None
     confluent.create_topic(bootstrap, "pair", replication_factor=2, config={KEY: "1"})
     confluent.create_topic(bootstrap, name, replication_factor=3, config={KEY: "1"})
     assert [reported(bootstrap, topic) for topic in ("pair", name)] == ["1", "2"]
+    change(bootstrap, name, "1")
+    change(bootstrap, name, "3")
     for value in ("1", "4"):
         with pytest.raises(KafkaException, match="INVALID_CONFIG"):
             change(bootstrap, name, value)
-    change(bootstrap, name, "3")
     show = ("partition", "show", f"{name}/0", "--json")
     wait_until("the quorum is 3", lambda: json.loads(cluster.palisade(*show))["ack_quorum"] == 3)
     confluent.produce(bootstrap, name, RECORDS[:5])
@@ -65,9 +66,18 @@ def test_replacing_the_configs_keeps_the_quorum_of_a_stream(cluster: Cluster, na
     assert reported(cluster.bootstrap, name) == "3"
 
 
+def test_repeating_the_reported_value_keeps_any_quorum(cluster: Cluster, name: str) -> None:
+    cluster.palisade("stream", "create", name, "--replicas", "2", "--ack-quorum", "1")
+    confluent.produce(cluster.bootstrap, name, RECORDS)
+
+    change(cluster.bootstrap, name, reported(cluster.bootstrap, name))
+
+    assert json.loads(cluster.palisade("stream", "show", name, "--json"))["ack_quorum"] == 1
+
+
 def test_one_lost_broker_stops_no_pair_and_no_new_topic(cluster: Cluster, name: str) -> None:
     bootstrap = cluster.bootstrap
-    confluent.create_topic(bootstrap, name, replication_factor=2, config={KEY: "1"})
+    confluent.create_topic(bootstrap, name, replication_factor=2)
     confluent.produce(bootstrap, name, RECORDS[:5])
     admin = confluent.open_admin(bootstrap)
     listing = admin.list_topics(name, DEADLINE_S)

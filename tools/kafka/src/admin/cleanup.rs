@@ -65,8 +65,10 @@ impl Cleanup {
         self.config.lag_max_ms = asked_lag_ms;
         if self.stream_lag_ms() != lag_ms {
             self.config.lag_max_ms = lag_ms;
-            if lag_ms.is_none_or(|it| it > SEGMENT_MS_DEFAULT) {
-                self.segment_ms.get_or_insert(NO_LIMIT);
+            // An earlier release has stored `segment.ms` without applying it. Setting it again does.
+            let is_waiting = self.segment_ms.is_some() && lag_ms == asked_lag_ms;
+            if !is_waiting && lag_ms.is_none_or(|it| it > self.number(SEGMENT_AGE)) {
+                self.segment_ms = Some(NO_LIMIT);
             }
         }
     }
@@ -160,6 +162,18 @@ mod tests {
                 assert_eq!(loaded.value(name, None), asked.value(name, None), "{configs:?}");
             }
         }
+    }
+
+    #[test]
+    fn longer_lag_of_the_stream_overrides_the_segment_age() {
+        let mut cleanup = compacted(&[(SEGMENT_AGE, "5")]);
+        let mut stream = CompactionConfig::default();
+        stream.lag_max_ms = Some(9);
+
+        cleanup.adopt(stream);
+
+        assert_eq!(cleanup.value(LAG_MAX, None), "9");
+        assert_eq!(cleanup.value(SEGMENT_AGE, Some(&"5".to_owned())), NO_LIMIT.to_string());
     }
 
     #[test]

@@ -13,6 +13,8 @@ const VALUE_BYTES_MAX: usize = 64;
 enum Values {
     Flag,
     Int(RangeInclusive<i64>),
+    /// A level of compression, or -1 for the default.
+    Level(RangeInclusive<i64>),
     /// A number from this one up.
     Long(i64),
     Ratio,
@@ -25,7 +27,7 @@ enum Values {
     Empty(&'static str),
 }
 
-use Values::{Empty, Flag, Int, ListOf, Long, Off, OneOf, Ratio, Text};
+use Values::{Empty, Flag, Int, Level, ListOf, Long, Off, OneOf, Ratio, Text};
 
 pub(crate) struct Definition {
     pub(crate) name: &'static str,
@@ -48,7 +50,7 @@ const NO_THROTTLES: &str = "replication has no throttles";
 
 pub(crate) const DEFINITIONS: &[Definition] = &[
     config("cleanup.policy", ListOf(&["compact", "delete"]), "delete"),
-    config("compression.gzip.level", Int(-1..=9), "-1"),
+    config("compression.gzip.level", Level(1..=9), "-1"),
     config("compression.lz4.level", Int(1..=17), "9"),
     config("compression.type", OneOf(CODECS), "producer"),
     config("compression.zstd.level", Int(-131_072..=22), "3"),
@@ -81,7 +83,7 @@ pub(crate) const DEFINITIONS: &[Definition] = &[
     config("remote.log.copy.disable", Flag, "false"),
     config("remote.log.delete.on.disable", Flag, "false"),
     config("remote.storage.enable", Off("there is no tiered storage"), "false"),
-    without_default("retention.bytes", Long(-1)),
+    without_default("retention.bytes", Long(i64::MIN)),
     without_default("retention.ms", Long(-1)),
     // Kafka has an int here, but Palisade's largest segment exceeds that.
     without_default("segment.bytes", Int(1..=i64::MAX)),
@@ -118,7 +120,7 @@ impl Definition {
         match self.values {
             Flag | Off(_) => 1,
             Text | OneOf(_) => 2,
-            Int(_) => 3,
+            Int(_) | Level(_) => 3,
             Long(_) => 5,
             Ratio => 6,
             ListOf(_) | Empty(_) => 7,
@@ -131,6 +133,7 @@ impl Definition {
         let is_allowed = match &self.values {
             Flag => is_flag("true") || is_flag("false"),
             Int(range) => value.parse().is_ok_and(|it| range.contains(&it)),
+            Level(range) => value.parse().is_ok_and(|it| it == -1 || range.contains(&it)),
             Long(least) => value.parse().is_ok_and(|it: i64| it >= *least),
             Ratio => value.parse().is_ok_and(|it| (0.0..=1.0).contains(&it)),
             Text => true,
@@ -151,6 +154,8 @@ impl Values {
         match self {
             Flag => "true or false".to_owned(),
             Int(range) => format!("a whole number from {} to {}", range.start(), range.end()),
+            Level(range) => format!("-1 or a level from {} to {}", range.start(), range.end()),
+            Long(i64::MIN) => "a whole number".to_owned(),
             Long(least) => format!("a whole number of at least {least}"),
             Ratio => "a number from 0 to 1".to_owned(),
             Text => format!("at most {VALUE_BYTES_MAX} bytes"),

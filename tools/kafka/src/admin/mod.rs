@@ -13,6 +13,7 @@ use palisade_sidecar::admin::{
 };
 use tokio::time::sleep;
 
+use self::definitions::invalid;
 use crate::cluster::Cluster;
 use crate::lists::in_parallel;
 use crate::wire::{ErrorCode, Failure};
@@ -164,7 +165,14 @@ fn outcome(answer: &AdminAnswer) -> Result<(), Failure> {
                 missing.join(", ")
             )))
         }
-        AdminAnswer::Refused { reason, message, .. } => Err(code_of(reason).because(message)),
+        AdminAnswer::Refused { reason, message, .. } => Err(match reason.as_str() {
+            "bad_ack_quorum" | "bad_min_replicas" => invalid("min.insync.replicas", message),
+            "self_elect_not_allowed" => invalid(
+                "palisade.majority.policy",
+                format!("expected fail-closed or serve-settled, because {message}"),
+            ),
+            _ => code_of(reason).because(message),
+        }),
     }
 }
 
@@ -183,12 +191,7 @@ fn code_of(reason: &str) -> ErrorCode {
             ErrorCode::INVALID_REPLICATION_FACTOR
         }
         "bad_replicas" | "shared_host" | "node_not_found" => ErrorCode::INVALID_REPLICA_ASSIGNMENT,
-        "bad_ack_quorum"
-        | "bad_compaction"
-        | "node_too_old"
-        | "bad_min_replicas"
-        | "self_elect_not_allowed"
-        | "out_of_bounds" => ErrorCode::INVALID_CONFIG,
+        "bad_compaction" | "node_too_old" | "out_of_bounds" => ErrorCode::INVALID_CONFIG,
         _ => ErrorCode::POLICY_VIOLATION,
     }
 }

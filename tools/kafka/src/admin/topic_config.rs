@@ -39,6 +39,8 @@ pub(crate) struct TopicConfig {
     min_in_sync: u8,
     /// Whether the stream continues with fewer replicas than its ack quorum now.
     has_minimum: bool,
+    /// Whether `palisade stream` has chosen an ack quorum that no `min.insync.replicas` gives.
+    has_other_quorum: bool,
     replicas: u8,
     labels: BTreeMap<String, String>,
 }
@@ -54,6 +56,7 @@ impl TopicConfig {
             cleanup: Cleanup::default(),
             min_in_sync: least_in_sync(replicas),
             has_minimum: false,
+            has_other_quorum: false,
             replicas,
             labels: BTreeMap::new(),
         }
@@ -83,9 +86,12 @@ impl TopicConfig {
             retention_ms: entry.retention_ms,
             min_in_sync: stream.min_replicas.unwrap_or(entry.ack_quorum),
             has_minimum: stream.min_replicas.is_some(),
+            has_other_quorum: false,
             replicas: entry.replicas,
             labels: own_labels(route),
         };
+        config.has_other_quorum = config.ack_quorum() != entry.ack_quorum
+            || config.min_in_sync < least_in_sync(entry.replicas);
         config.restore(&COMPACTION_CONFIGS);
         // A policy without `delete` keeps the limits out of the stream.
         let has_limit = entry.retention_bytes > 0 || entry.retention_ms > 0;
@@ -130,7 +136,11 @@ impl TopicConfig {
         let value = value.map(str::trim);
         if let Some(value) = value {
             let unknown = || invalid(name, "there is no such config; DescribeConfigs lists them");
-            Definition::of(name).ok_or_else(unknown)?.check(value)?;
+            let checked = Definition::of(name).ok_or_else(unknown)?.check(value);
+            if checked.is_err() && BOUNDED.contains(&name) {
+                return Err(self.out_of_range(name));
+            }
+            checked?;
         }
         let number = value.and_then(|it| it.parse::<u64>().ok());
         // Kafka has -1 for no limit, so its 0 becomes the smallest limit.
@@ -143,13 +153,11 @@ impl TopicConfig {
                     number.map_or(0, |it| it.clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX));
             }
             MIN_IN_SYNC => {
-                let replicas = self.replicas;
                 let asked = number.map_or(1, |it| it.try_into().unwrap_or(u8::MAX));
-                if asked > replicas {
-                    let rule = format!("expected at most the replication factor, {replicas}");
-                    return Err(invalid(name, rule));
+                if asked > self.replicas {
+                    return Err(self.out_of_range(name));
                 }
-                self.min_in_sync = asked.max(least_in_sync(replicas));
+                self.min_in_sync = asked.max(least_in_sync(self.replicas));
             }
             "palisade.majority.policy" => {
                 let policy = POLICIES.iter().find(|it| Some(it.0) == value);
@@ -181,8 +189,7 @@ impl TopicConfig {
     ) -> Result<bool, Failure> {
         let previous = before.values().remove(name);
         let is_repeated = value.is_some() && value.map(str::trim) == previous.as_deref();
-        // `palisade stream` can combine an ack quorum and a minimum that no config describes.
-        if is_repeated && name == MIN_IN_SYNC && before.min_in_sync < least_in_sync(self.replicas) {
+        if is_repeated && name == MIN_IN_SYNC && before.has_other_quorum {
             return Ok(false);
         }
         match self.set(name, value) {
@@ -192,7 +199,7 @@ impl TopicConfig {
         }
         match self.adjusted(name) {
             Some(nearest) if before.adjusted(name).as_ref() != Some(&nearest) => {
-                Err(invalid(name, self.range_of(name)))
+                Err(self.out_of_range(name))
             }
             _ => Ok(Definition::of(name).is_some()),
         }
@@ -209,13 +216,13 @@ impl TopicConfig {
         self.values().remove(name).filter(|value| value.parse::<i64>() != asked.parse())
     }
 
-    fn range_of(&self, name: &str) -> String {
+    fn out_of_range(&self, name: &str) -> Failure {
         let (least, most) = match name {
             MIN_IN_SYNC => (least_in_sync(self.replicas).into(), self.replicas.into()),
             "segment.bytes" => (SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX),
             _ => (0, MESSAGE_BYTES_MAX as u64),
         };
-        format!("the value is out of range; expected a whole number from {least} to {most}")
+        invalid(name, format!("it is out of range; expected a whole number from {least} to {most}"))
     }
 
     /// Checks the rules between several configs.
