@@ -3,8 +3,8 @@
 //! The main model shows that the replicas agree on that log. Here each holds a prefix of it, less
 //! the records that passes have removed. No clock is needed: a delay only postpones a step.
 
-use std::collections::hash_map::Entry;
-use std::collections::{HashMap, VecDeque};
+pub use crate::exhaustive::Counterexample;
+use crate::exhaustive::visit_all;
 
 const REPLICAS: usize = 3;
 
@@ -53,15 +53,6 @@ impl Mutation {
         Mutation::OwnersHorizonIgnored,
         Mutation::WinnersMarksKept,
     ];
-}
-
-/// A shortest run that breaks an invariant.
-#[derive(Debug)]
-pub struct Counterexample {
-    /// The invariant.
-    pub violation: &'static str,
-    /// Each step, with the state after it.
-    pub steps: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -285,26 +276,10 @@ pub fn explore(
     let initial =
         State { end: 0, tombstones: 0, lost: 0, floor: 0, replicas, has_emptied_member: false };
     let mut model = Model { unused, records_max, mutation, found: Vec::new() };
-    let mut parents = HashMap::from([(initial, None)]);
-    let mut frontier = VecDeque::from([initial]);
-    while let Some(mut state) = frontier.pop_front() {
-        if let Some(violation) = state.violation() {
-            let mut steps = Vec::new();
-            while let Some((name, parent)) = parents[&state] {
-                steps.insert(0, format!("{name}: {state:?}"));
-                state = parent;
-            }
-            return Err(Counterexample { violation, steps });
-        }
+    visit_all(initial, State::violation, |state| {
         model.add_steps(state);
-        for (name, mut next) in model.found.drain(..).filter(|(_, next)| *next != state) {
-            // The replicas are interchangeable.
-            next.replicas.sort_unstable();
-            if let Entry::Vacant(entry) = parents.entry(next) {
-                entry.insert(Some((name, state)));
-                frontier.push_back(next);
-            }
-        }
-    }
-    Ok(parents.len())
+        // The replicas are interchangeable.
+        model.found.iter_mut().for_each(|(_, next)| next.replicas.sort_unstable());
+        std::mem::take(&mut model.found)
+    })
 }

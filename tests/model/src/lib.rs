@@ -5,6 +5,7 @@
 //! code with the engine: it checks the rules, and the simulator checks the implementation.
 
 pub mod compaction;
+mod exhaustive;
 mod invariants;
 mod list;
 mod log;
@@ -15,6 +16,7 @@ mod search;
 mod state;
 mod step;
 mod steps;
+pub mod transactions;
 
 pub use invariants::Violation;
 pub use mutation::Mutation;
