@@ -56,4 +56,5 @@ def test_clients_lose_nothing_in_a_rolling_upgrade(tmp_path: Path) -> None:
     for index, numbers in enumerate(acknowledged):
         stored = [int(record.value or "") for record in log if record.partition == index]
         assert find_violations(numbers, stored) == []
-    assert all({*log} <= {*member.records} for member in members)
+    for member in members:
+        assert {*log} - {*member.records} == set(), member.group

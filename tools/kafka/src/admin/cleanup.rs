@@ -65,7 +65,8 @@ impl Cleanup {
         self.config.lag_max_ms = asked_lag_ms;
         if self.stream_lag_ms() != lag_ms {
             self.config.lag_max_ms = lag_ms;
-            // An earlier release has stored `segment.ms` without applying it. Setting it again does.
+            // An earlier release has stored `segment.ms` without applying it. Setting it again
+            // does.
             let is_waiting = self.segment_ms.is_some() && lag_ms == asked_lag_ms;
             if !is_waiting && lag_ms.is_none_or(|it| it > self.number(SEGMENT_AGE)) {
                 self.segment_ms = Some(NO_LIMIT);

@@ -273,7 +273,8 @@ impl TopicConfig {
         request
     }
 
-    /// Returns the value of each config. Those that Kafka 4 has dropped appear only if they are set.
+    /// Returns the value of each config. Those that Kafka 4 has dropped appear only if they are
+    /// set.
     pub(crate) fn values(&self) -> BTreeMap<&str, String> {
         let limit = |limit: u64| if limit == 0 { "-1".to_owned() } else { limit.to_string() };
         let segment_bytes = match self.segment_bytes {

@@ -52,7 +52,8 @@ pub(super) struct Cursor {
     confirmed_at: Option<Duration>,
     /// The offset after the batches that were sent or are in `parts`.
     next: Offset,
-    /// The offset at which the backlog begins. Compaction has removed all records from `next` to it.
+    /// The offset at which the backlog begins. Compaction has removed all records from `next` to
+    /// it.
     backlog_start: Offset,
     /// The epoch of the offset before `backlog_start`.
     last_epoch: Epoch,

@@ -137,7 +137,9 @@ func describeConfig(s *script) {
 	s.send(&kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeTopic,
 		ResourceName: s.topic(),
-		ConfigNames:  []string{pick(s, "cleanup.policy", "retention.bytes", "segment.ms", "preallocate", "no.such.config")},
+		ConfigNames: []string{
+			pick(s, "cleanup.policy", "retention.bytes", "segment.ms", "preallocate", "no.such.config"),
+		},
 	}}})
 }
 

@@ -56,10 +56,14 @@ func consume(running context.Context, brokers []string, topic, group, _ string) 
 		Brokers: brokers, Topic: topic, GroupID: group, Logger: kafka.LoggerFunc(noteAssignment),
 	})
 	for running.Err() == nil {
-		m, err := reader.ReadMessage(running)
+		// ReadMessage takes the same two steps, but drops the record if the commit fails.
+		m, err := reader.FetchMessage(running)
 		if err != nil {
 			log.Print(err)
 			continue
+		}
+		if err := reader.CommitMessages(running, m); err != nil {
+			log.Print(err)
 		}
 		record := driver.Record{Partition: int32(m.Partition), Offset: m.Offset, Key: m.Key, Value: m.Value}
 		for _, h := range m.Headers {

@@ -112,7 +112,9 @@ func (c *classic) join(m *member) bool {
 }
 
 // assign withholds a partition that another member still owns.
-func assign(members []kmsg.JoinGroupResponseMember, counts map[string]int) []kmsg.SyncGroupRequestGroupAssignment {
+func assign(
+	members []kmsg.JoinGroupResponseMember, counts map[string]int,
+) []kmsg.SyncGroupRequestGroupAssignment {
 	slices.SortFunc(members, func(a, b kmsg.JoinGroupResponseMember) int {
 		return strings.Compare(a.MemberID, b.MemberID)
 	})

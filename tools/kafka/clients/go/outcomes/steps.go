@@ -108,9 +108,12 @@ func createOrRecreate(w *world) step {
 		w.remove(name)
 		done = step{action: "recreate", deletesTopic: true}
 	}
-	wanted := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: created.partitions, ReplicationFactor: 1}
+	wanted := kmsg.CreateTopicsRequestTopic{
+		Topic: name, NumPartitions: created.partitions, ReplicationFactor: 1,
+	}
 	for key, value := range created.configs {
-		wanted.Configs = append(wanted.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
+		config := kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value}
+		wanted.Configs = append(wanted.Configs, config)
 	}
 	request := &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: timeoutMillis}
 	request.Topics = append(request.Topics, wanted)

@@ -1,4 +1,5 @@
-// One history on one broker, and what a client sees of it. Both brokers get the same random choices.
+// One history on one broker, and what a client sees of it. Both brokers get the same random
+// choices.
 
 package main
 

@@ -186,8 +186,9 @@ impl ClassicGroup {
         let superseded = member.joining.replace(sender);
         self.effects.respond(superseded, refused_join(ErrorCode::REBALANCE_IN_PROGRESS));
         match self.state {
-            // A static member has restarted, and keeps its assignment. Only a leader watches for new
-            // partitions, but an old client would compute an assignment if it learned that it leads.
+            // A static member has restarted, and keeps its assignment. Only a leader watches for
+            // new partitions, but an old client would compute an assignment if it learned that it
+            // leads.
             State::Stable if is_replacement && self.choose_protocol() == self.protocol => {
                 self.effects.must_store = true;
                 let leader = if can_skip_assignment { self.leader.clone() } else { leader };
@@ -284,7 +285,8 @@ impl ClassicGroup {
         self.state = State::Dead;
     }
 
-    /// Takes over the members of a group of KIP-848. They rebalance, so that one becomes the leader.
+    /// Takes over the members of a group of KIP-848. They rebalance, so that one becomes the
+    /// leader.
     pub(crate) fn adopt(&mut self, stored: StoredGroup, now: Duration) {
         let effects = Effects { must_store: true, ..std::mem::take(&mut self.effects) };
         *self =

@@ -253,8 +253,8 @@ impl ConsumerGroup {
     }
 
     /// Gives the topics that a member is the first to find to their other subscribers too. The
-    /// finder would otherwise get all partitions, and lose most of them again. A member gets nothing
-    /// before its own heartbeat, which checks its rights.
+    /// finder would otherwise get all partitions, and lose most of them again. A member gets
+    /// nothing before its own heartbeat, which checks its rights.
     fn share_new_topics(&mut self, finder: &str, found: &Subscription, matches: &PatternMatches) {
         let own = &self.members[finder].stored.subscription;
         if found.topics == own.topics || found.found_at < own.found_at {
