@@ -29,6 +29,17 @@ def reported(bootstrap: str, topic: str) -> str:
     return result(admin.describe_configs([api.ConfigResource("topic", topic)]))[KEY].value
 
 
+def wait_for_two_brokers(admin: api.AdminClient, topic: str) -> None:
+    def has_two() -> bool:
+        # A request that the client has given to the killed broker stays there until its timeout.
+        try:
+            return len(admin.list_topics(topic, 2).brokers) == 2
+        except KafkaException:
+            return False
+
+    wait_until("the broker is gone", has_two)
+
+
 def test_lowering_the_quorum_ends_an_outage(cluster: Cluster, name: str) -> None:
     bootstrap = cluster.bootstrap
     confluent.create_topic(bootstrap, "pair", replication_factor=2, config={KEY: "1"})
@@ -46,7 +57,7 @@ def test_lowering_the_quorum_ends_an_outage(cluster: Cluster, name: str) -> None
     listing = admin.list_topics(name, DEADLINE_S)
     leader = listing.brokers[listing.topics[name].partitions[0].leader]
     cluster.brokers[f"{leader.host}:{leader.port}"].stop(SIGKILL)
-    wait_until("it is gone", lambda: len(admin.list_topics(name, DEADLINE_S).brokers) == 2)
+    wait_for_two_brokers(admin, name)
 
     change(bootstrap, name, "2")
 
@@ -84,7 +95,7 @@ def test_one_lost_broker_stops_no_pair_and_no_new_topic(cluster: Cluster, name: 
     leader = listing.brokers[listing.topics[name].partitions[0].leader]
 
     cluster.brokers[f"{leader.host}:{leader.port}"].stop(SIGKILL)
-    wait_until("it is gone", lambda: len(admin.list_topics(name, DEADLINE_S).brokers) == 2)
+    wait_for_two_brokers(admin, name)
 
     confluent.produce(bootstrap, name, RECORDS[5:])
     assert confluent.read_log(bootstrap, name) == RECORDS
