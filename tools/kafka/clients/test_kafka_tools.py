@@ -39,7 +39,8 @@ def test_topics_configs_offsets_and_log_dirs(broker: Cluster, name: str, tmp_pat
     run(broker, f"ConfigCommand --alter {topic} --add-config retention.ms=7200000")
     assert "retention.ms=7200000" in run(broker, f"ConfigCommand --describe {topic}")
     confluent.produce(broker.bootstrap, name, numbered(range(5)))
-    confluent.produce(broker.bootstrap, name, [Record(1, 0, None, "x" * 500_000)] * 20)
+    # Sizes omit the journal. This much is flushed, whatever earlier tests have left there.
+    confluent.produce(broker.bootstrap, name, [Record(1, 0, None, "x" * 500_000)] * 80)
     size = re.compile(f'"{name}-1","size":[1-9]')
     wait_until("it has a size", lambda: size.search(run(broker, "LogDirsCommand --describe")))
     assert "low_watermark: 3" in run(broker, f"DeleteRecordsCommand --offset-json-file {file}")
