@@ -21,7 +21,7 @@ pub(super) enum Ticket {
     #[default]
     None,
     Asked,
-    /// The coordinator's answer is on its way.
+    /// The coordinator has sent its answer, but the replica has not received it.
     Granted(u8),
     Valid(u8),
 }

@@ -4,10 +4,12 @@
 //! |---|---|---|
 //! | `NAME` | 0 | a classic group: a [`StoredGroup`] in Kafka's classic encoding |
 //! | `/NAME/e` | 1 | the epoch of a group of KIP-848, in postcard |
-//! | `/NAME/m/MEMBER` | 1 | one of its members: a [`StoredConsumer`] in postcard, and then the settings of a classic member |
-//! | `/NAME/u` | 1 | the [`Usage`] of a group of either kind in postcard, and then any protocol type |
+//! | `/NAME/m/MEMBER` | 1 | one of its members: a [`StoredConsumer`] in postcard |
+//! | `/NAME/u` | 1 | the [`Usage`] of a group of either kind, in postcard |
 //!
-//! Release 0.3.0 neither writes nor reads the second part of a body.
+//! A second postcard value may follow in the same body: a classic member's settings after its
+//! [`StoredConsumer`], or the group's protocol type after its [`Usage`]. Release 0.3.0 neither
+//! writes nor reads that value.
 //!
 //! A value is its length as an `i32`, the version as an `i16`, and the body. Release 0.2.0 takes
 //! all keys with a leading slash for one group that it cannot decode, and leaves them alone.

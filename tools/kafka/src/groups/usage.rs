@@ -31,7 +31,7 @@ pub(crate) struct Usage {
     /// A checksum of its offsets in each of them, taken soon after its last use. If they change
     /// later, a program without Kafka's protocol has taken over the group.
     pub(super) checksums: Option<BTreeMap<String, u32>>,
-    /// That of its last members, if it has had any. The record has it at its end.
+    /// The protocol type of the group's last members, or empty. It is stored separately.
     #[serde(skip)]
     pub(super) protocol_type: String,
 }
