@@ -28,6 +28,7 @@
 
 mod local_engine;
 mod thread_loop;
+mod transactions;
 
 use std::rc::Rc;
 
@@ -38,6 +39,7 @@ use palisade_engine_store::{ChangeError, ReadError};
 
 pub use self::local_engine::LocalEngine;
 use self::thread_loop::ThreadLoop;
+pub use self::transactions::{Transaction, TransactionalProducer, Transactions};
 use crate::handles::{CloseError, CloseReport, CreateError, RecordStream};
 use crate::partition::{AppendError, Appended, Read, ReadAnswer};
 

@@ -21,27 +21,33 @@
 //! ```
 
 mod commit_order;
+mod pending;
 mod stored_group;
 mod stream_view;
+mod ticket;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use palisade_engine_format::id::Offset;
+use palisade_engine_format::id::{Offset, PartitionId, PartitionName};
+use palisade_engine_format::transaction::{Decision, TransactionId};
 
+use self::pending::Pending;
 use self::stored_group::{
     Change, POSITION, StoredGroup, checked_name, decode, encode, position_key, prefix, split_key,
 };
+use self::ticket::Ends;
 use crate::handles::Partition;
 use crate::keyed::StateError;
 use crate::keyed::entry::Purpose;
 use crate::keyed::table::Table;
-use crate::keyed::transaction::{Transaction, Transactions};
+use crate::keyed::table_task::{TableHandle, TableTask};
 use crate::partition::Freshness;
 
 pub use self::commit_order::CommitOrder;
 pub use self::stream_view::StreamView;
+pub use self::ticket::GroupTicket;
 
 /// The most bytes of metadata in one position. Source: Kafka's `offset.metadata.max.bytes`.
 pub const METADATA_BYTES_MAX: usize = 4096;
@@ -61,9 +67,14 @@ const STEP_SCANNED_MAX: usize = 8_192;
 /// [`against`](Self::against) lets it follow a stream that loses records or grows.
 #[derive(Clone, Debug)]
 pub struct Groups {
-    state: Transactions,
+    state: TableHandle,
     view: Arc<StreamView>,
     order: Option<CommitOrder>,
+    /// The partition that stores the positions.
+    storage: Arc<(PartitionId, PartitionName)>,
+    ends: Arc<Ends>,
+    /// The transaction that changes wait for, and its ticket.
+    transaction: Option<(TransactionId, u32)>,
 }
 
 /// The result of [`Groups::join`].
@@ -115,6 +126,9 @@ pub enum GroupError {
     /// The group does not exist.
     #[error("the stream has no such group")]
     NotFound,
+    /// The transaction has ended, or its [ticket](GroupTicket) is too old to tell.
+    #[error("the transaction has ended, or its ticket for these groups is no longer valid")]
+    TransactionEnded,
     /// The keyed state has failed, or is at a limit.
     #[error(transparent)]
     State(#[from] StateError),
@@ -127,8 +141,13 @@ impl Groups {
     ///
     /// As for [`KeyedState::open`](crate::keyed::KeyedState::open).
     pub async fn open(partition: Partition) -> Result<Groups, StateError> {
-        let state = Transactions::open(&partition, Purpose::Groups).await?;
-        Ok(Groups { state, view: Arc::default(), order: None })
+        let state = TableHandle::open(&partition, Purpose::Groups).await?;
+        let storage = Arc::new((partition.id(), partition.name().clone()));
+        let view = Arc::default();
+        let ends = Arc::default();
+        let groups = Groups { state, view, order: None, storage, ends, transaction: None };
+        groups.drop_foreign_pending().await?;
+        Ok(groups)
     }
 
     /// Returns a handle whose calls compare the positions with the stream.
@@ -138,7 +157,7 @@ impl Groups {
     /// its consumer is fenced.
     #[must_use]
     pub fn against(&self, view: StreamView) -> Groups {
-        Groups { state: self.state.clone(), view: Arc::new(view), order: self.order }
+        Groups { view: Arc::new(view), ..self.clone() }
     }
 
     /// Returns a handle for a commit that may arrive after later ones, such as one that has timed
@@ -154,17 +173,36 @@ impl Groups {
     /// Makes the caller the group's consumer of `partitions`, and fences their previous consumers.
     /// The group is created if it does not exist.
     ///
+    /// If a [transaction](crate::transactions) has stored one of the positions, the call waits for
+    /// that transaction's end. After a restart, that needs its `Transactions` to be opened first.
+    ///
     /// # Errors
     ///
     /// [`GroupError::BadName`] or [`GroupError::State`].
     pub async fn join(&self, group: &str, partitions: Vec<u32>) -> Result<Joined, GroupError> {
-        self.change(group, move |stored, generation| {
-            let offset = |at: &u32| stored.position(*at).and_then(|it| it.offset);
-            let offsets: Vec<_> = partitions.iter().map(offset).collect();
-            let positions = partitions.iter().zip(&offsets).map(|(at, it)| bare(*at, *it));
-            Ok((generation, positions.collect(), Joined { generation, offsets }))
-        })
-        .await
+        let storage = self.storage.0.stream;
+        loop {
+            let settled = self.ends.settled.notified();
+            let partitions = partitions.clone();
+            // Even a join that must wait fences, so that no further transaction comes in between.
+            let join = self.write(group, Overwrites::No, move |stored, generation| {
+                let offset = |at: &u32| stored.position(*at).and_then(|it| it.offset);
+                let offsets: Vec<_> = partitions.iter().map(offset).collect();
+                let positions = partitions.iter().zip(&offsets).map(|(at, it)| bare(*at, *it));
+                let positions = positions.collect();
+                let pending = Pending { table: stored.table, storage }.partitions(stored.name);
+                let is_settled = !partitions.iter().any(|at| pending.contains(at));
+                Ok((generation, positions, is_settled.then_some(Joined { generation, offsets })))
+            });
+            if let Some(joined) = join.await? {
+                return Ok(joined);
+            }
+            tokio::select! {
+                biased;
+                () = settled => {}
+                error = self.closed() => return Err(error.into()),
+            }
+        }
     }
 
     /// Durably and atomically stores the next offset to read in each partition.
@@ -257,9 +295,14 @@ impl Groups {
     ///
     /// [`GroupError::NotFound`], and those of [`join`](Self::join).
     pub async fn delete(&self, group: &str) -> Result<(), GroupError> {
-        self.change(group, |stored, generation| match stored.partitions() {
-            none if none.is_empty() => Err(GroupError::NotFound),
-            all => Ok((generation, all.into_iter().map(|at| (at, None)).collect(), ())),
+        let storage = self.storage.0.stream;
+        self.change(group, move |stored, generation| {
+            let mut all = Pending { table: stored.table, storage }.partitions(stored.name);
+            all.extend(stored.partitions());
+            if all.is_empty() {
+                return Err(GroupError::NotFound);
+            }
+            Ok((generation, all.into_iter().map(|at| (at, None)).collect(), ()))
         })
         .await?;
         self.sweep(group).await
@@ -307,6 +350,54 @@ impl Groups {
         Ok(self.state.read(Freshness::Latest, list).await?)
     }
 
+    /// Returns the partitions in which a position of the group waits for its transaction.
+    ///
+    /// # Errors
+    ///
+    /// As for [`join`](Self::join).
+    pub async fn pending(&self, group: &str) -> Result<BTreeSet<u32>, GroupError> {
+        let name = checked_name(group)?;
+        let storage = self.storage.0.stream;
+        let list = move |table: &Table| Pending { table, storage }.partitions(&name);
+        Ok(self.state.read(Freshness::Latest, list).await?)
+    }
+
+    /// Returns a ticket for one transaction. Only a broker with a coordinator of its own needs it.
+    #[must_use]
+    pub fn ticket(&self) -> GroupTicket {
+        GroupTicket { groups: self.clone(), generation: self.ends.recent().generation() }
+    }
+
+    /// Applies or drops the positions of a transaction. This is the coordinator's call, and may be
+    /// repeated with the same decision.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`StateError`]. Some positions may have ended.
+    pub async fn end_transaction(
+        &self,
+        id: TransactionId,
+        decision: Decision,
+    ) -> Result<(), StateError> {
+        let storage = self.storage.0.stream;
+        self.ends.recent().note(id);
+        let step = move |task: &mut TableTask| {
+            task.write(&Pending { table: task.table(), storage }.end(id, decision))?;
+            Ok::<_, StateError>(Pending { table: task.table(), storage }.has_any(id))
+        };
+        while self.state.run(step).await?? {}
+        self.ends.settled.notify_waiters();
+        Ok(())
+    }
+
+    pub(crate) fn is_same_state(&self, other: &Groups) -> bool {
+        Arc::ptr_eq(&self.ends, &other.ends)
+    }
+
+    pub(crate) fn storage(&self) -> &(PartitionId, PartitionName) {
+        &self.storage
+    }
+
     /// Returns whether the state has closed, after which every call fails.
     #[must_use]
     pub fn is_closed(&self) -> bool {
@@ -329,22 +420,31 @@ impl Groups {
     async fn change<T: Send + 'static>(
         &self,
         group: &str,
-        decide: impl FnOnce(&StoredGroup<'_>, u64) -> Decision<T> + Send + 'static,
+        decide: impl FnOnce(&StoredGroup<'_>, u64) -> Decided<T> + Send + 'static,
+    ) -> Result<T, GroupError> {
+        let answer = self.write(group, Overwrites::Pending, decide).await?;
+        self.ends.settled.notify_waiters();
+        Ok(answer)
+    }
+
+    async fn write<T: Send + 'static>(
+        &self,
+        group: &str,
+        overwrites: Overwrites,
+        decide: impl FnOnce(&StoredGroup<'_>, u64) -> Decided<T> + Send + 'static,
     ) -> Result<T, GroupError> {
         let name = checked_name(group)?;
-        let view = self.view.clone();
-        let order = self.order;
-        let change = move |transaction: &mut Transaction| {
-            let stored = StoredGroup::new(&name, transaction.table(), &view);
+        let Groups { view, order, ends, transaction, .. } = self.clone();
+        let storage = self.storage.0.stream;
+        let change = move |task: &mut TableTask| {
+            let stored = StoredGroup::new(&name, task.table(), &view);
             // Generations are compared only for equality, so any stored counter has a successor.
-            let last = transaction.table().get(GENERATION_KEY).map_or(0, |last| decode(last).0);
+            let last = task.table().get(GENERATION_KEY).map_or(0, |last| decode(last).0);
             let (generation, positions, answer) = decide(&stored, last.wrapping_add(1))?;
             let mut changes = Vec::new();
             let mut checks = Vec::new();
             let mut orders = Vec::new();
-            if generation == last.wrapping_add(1) {
-                changes.push((GENERATION_KEY.to_vec(), Some(encode(generation, None))));
-            }
+            let mut written = BTreeSet::new();
             checks.extend(stored.create().filter(|_| !positions.is_empty()));
             for (at, position) in positions {
                 if let Some(order) = order {
@@ -356,11 +456,42 @@ impl Groups {
                 checks.extend(position.as_ref().and_then(|it| stored.set_bookmark(at, it.0)));
                 let value = position.map(|it| [&encode(generation, it.0)[..], &it.1].concat());
                 changes.push((position_key(&name, at), value));
+                written.insert(at);
             }
-            write_checked(transaction, changes, checks, orders)?;
+            let pending = Pending { table: task.table(), storage };
+            if let Some((id, ticket)) = transaction {
+                let recent = ends.recent();
+                if recent.has_ended(id) || !recent.is_valid(ticket) {
+                    return Err(GroupError::TransactionEnded);
+                }
+                changes.append(&mut checks);
+                changes = changes.into_iter().map(|change| pending.defer(id, change)).collect();
+            } else if overwrites == Overwrites::Pending {
+                changes.extend(pending.overwrite(&name, |at| written.contains(&at)));
+            }
+            if generation == last.wrapping_add(1) {
+                changes.push((GENERATION_KEY.to_vec(), Some(encode(generation, None))));
+            }
+            write_checked(task, changes, checks, orders)?;
             Ok(answer)
         };
         self.state.run(change).await?
+    }
+
+    /// Deletes the pending positions that a restored backup has brought along.
+    async fn drop_foreign_pending(&self) -> Result<(), StateError> {
+        let storage = self.storage.0.stream;
+        let find = move |table: &Table| Pending { table, storage }.foreign(STEP_KEYS_MAX.into());
+        while let changes = self.state.read(Freshness::Known, find).await?
+            && !changes.is_empty()
+        {
+            match self.state.run(move |task| task.write(&changes)).await {
+                // They take only space, so the next open may delete them.
+                Err(error) if error.is_disk_full() => break,
+                written => written??,
+            }
+        }
+        Ok(())
     }
 
     /// Deletes the keys that belonged to a group's deleted positions.
@@ -368,10 +499,10 @@ impl Groups {
         loop {
             let name = group.to_owned();
             let view = self.view.clone();
-            let step = move |transaction: &mut Transaction| {
-                let stored = StoredGroup::new(&name, transaction.table(), &view);
+            let step = move |task: &mut TableTask| {
+                let stored = StoredGroup::new(&name, task.table(), &view);
                 let changes = stored.sweep(STEP_KEYS_MAX.into());
-                transaction.write(&changes).map(|()| changes.len())
+                task.write(&changes).map(|()| changes.len())
             };
             if self.state.run(step).await?? < STEP_KEYS_MAX.into() {
                 return Ok(());
@@ -380,11 +511,18 @@ impl Groups {
     }
 }
 
+/// Whether a write drops the pending positions in its partitions.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Overwrites {
+    Pending,
+    No,
+}
+
 /// A partition with its offset and metadata, or with `None` to delete its position.
 type NewPosition = (u32, Option<(Option<Offset>, Bytes)>);
 
 /// A generation, the positions to store under it, and the result of the call.
-type Decision<T> = Result<(u64, Vec<NewPosition>, T), GroupError>;
+type Decided<T> = Result<(u64, Vec<NewPosition>, T), GroupError>;
 
 fn bare(partition: u32, offset: Option<Offset>) -> NewPosition {
     (partition, Some((offset, Bytes::new())))
@@ -393,34 +531,34 @@ fn bare(partition: u32, offset: Option<Offset>) -> NewPosition {
 /// The limits on a batch and on the state are promised to the positions, so `checks` are left to
 /// [`Groups::catch_up`] if they do not fit as well. `orders` are left out before them.
 fn write_checked(
-    transaction: &mut Transaction,
+    task: &mut TableTask,
     mut changes: Vec<Change>,
     checks: Vec<Change>,
     orders: Vec<Change>,
 ) -> Result<(), StateError> {
     let (replaced, added): (Vec<Change>, Vec<Change>) =
-        checks.into_iter().partition(|(key, _)| transaction.table().get(key).is_some());
+        checks.into_iter().partition(|(key, _)| task.table().get(key).is_some());
     let required = changes.len();
     let without_added = changes.len() + replaced.len();
     changes.extend(replaced.into_iter().chain(added));
     let without_orders = changes.len();
     changes.extend(orders);
     for count in [changes.len(), without_orders, without_added] {
-        match transaction.write(&changes[..count]) {
+        match task.write(&changes[..count]) {
             Err(StateError::TooLarge { .. } | StateError::Full { .. }) => {}
             written => return written,
         }
     }
-    transaction.write(&changes[..required])
+    task.write(&changes[..required])
 }
 
 /// Takes one step of [`Groups::catch_up`], and returns the key after which the next one starts.
 fn catch_up_after(
-    transaction: &mut Transaction,
+    task: &mut TableTask,
     view: &StreamView,
     after: Bytes,
 ) -> Result<Option<Bytes>, StateError> {
-    let table = transaction.table();
+    let table = task.table();
     let mut changes = Vec::new();
     let mut next = None;
     let mut last_name = None;
@@ -438,7 +576,7 @@ fn catch_up_after(
             break;
         }
     }
-    transaction.write(&changes)?;
+    task.write(&changes)?;
     // A group may have further partitions to add, so the next step starts at the first change.
     Ok(if changes.is_empty() { next } else { next.or(Some(after)) })
 }

@@ -55,6 +55,7 @@
 //! | seek by time | [`Partition::offset_at`], [`Partition::offset_at_timestamp`] |
 //! | delete old records | [`Partition::trim`], [`Partition::set`] |
 //! | keep small keyed state, or consumer positions | [`keyed`], [`groups`] |
+//! | append to several partitions, all or nothing | [`transactions`] |
 //! | hand records to competing consumers | [`queue`] |
 //! | work without an async runtime | [`blocking`] |
 //! | serve another protocol | [`RecordBatch::opaque`], [`Sequences`], [`io::ByteStream`] |
@@ -81,6 +82,7 @@ pub mod keyed;
 pub mod offline;
 pub mod queue;
 pub mod status;
+pub mod transactions;
 
 // The implementation. Imports point down: handles > shard > partition > replica > the inner crates.
 // The hidden modules are public because every released path must keep compiling.
@@ -127,7 +129,7 @@ pub use palisade_engine_format::{
 pub use crate::partition::AppendError;
 #[doc(inline)]
 pub use crate::partition::{
-    Appended, EpochEnd, Freshness, LogBounds, Read, ReadAnswer, Verification, Wait,
+    Appended, EpochEnd, Freshness, Isolation, LogBounds, Read, ReadAnswer, Verification, Wait,
 };
 #[doc(inline)]
 pub use palisade_engine_format::Watermarks;

@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use bytes::{Buf, Bytes};
-use palisade_engine_format::compaction::Gap;
+use palisade_engine_format::compaction::{Gap, without_role};
 use palisade_engine_format::id::{PartitionId, StreamId, StreamName};
 use palisade_engine_protocol::AppendTerms;
 
@@ -118,18 +118,24 @@ pub fn set_backdated(gate: &Gate, stream: StreamId, is_backdated: bool) {
     gate.backdated().set(stream, is_backdated);
 }
 
+/// Reads the batches from `from` on as they would be without transactions. It waits while an open
+/// transaction holds `from` back.
 pub async fn export(
     partition: &Partition,
     from: Offset,
     bytes_max: usize,
 ) -> Result<Exported, ReadError> {
+    // The timeout of an open transaction ends this wait.
+    if (partition.stable_offset()..partition.watermarks().committed).contains(&from) {
+        partition.wait_for(from).await?;
+    }
     let before = partition.compaction().await?;
     let read = partition.read(Read { bytes_max, ..Read::from(from) }).await?;
     let after = partition.compaction().await?;
     // A pass may have joined a gap with the batches that the caller already has.
     let clip = |batch| Gap::clip(batch, from..Offset(u64::MAX), WallTime::UNKNOWN);
     Ok(Exported {
-        batches: read.batches.into_iter().map(clip).collect(),
+        batches: read.batches.iter().map(without_role).map(clip).collect(),
         purged: before.purged.max(after.purged).0,
         cleaned: before.cleaned.min(after.cleaned).0,
         horizon: before.horizon.max(after.horizon).0,

@@ -3,7 +3,7 @@
 //!
 //! | at | bytes | field |
 //! |---|---|---|
-//! | 0 | 12 | envelope, magic `PBAT`, version 1 to 3, header bytes 80 |
+//! | 0 | 12 | envelope, magic `PBAT`, version 1 to 4, header bytes 80 |
 //! | 12 | 4 | total bytes, header and payload |
 //! | 16 | 8 | base offset; for a marker, the log end offset where it was written |
 //! | 24 | 8 | epoch, packed |
@@ -15,21 +15,23 @@
 //! | 68 | 4 | records, including those that compaction has removed; 0 in a marker |
 //! | 72 | 4 | payload crc |
 //! | 76 | 1 | kind: 1 records, 2 marker |
-//! | 77 | 1 | encoding (`encoding.rs`): 0 in version 1; sparse or gap in version 3 |
-//! | 78 | 2 | 0 |
+//! | 77 | 1 | encoding (`encoding.rs`): 0 in version 1; sparse or gap from version 3 |
+//! | 78 | 1 | role in a transaction (`transaction/mod.rs`) in version 4, and otherwise 0 |
+//! | 79 | 1 | 0 |
 //! | 80 | | payload |
 //!
 //! A plain payload has, for each record, a `u32` length and that many bytes. A marker's payload is
 //! the descriptor of its term, or empty if the replica received it after its epoch had ended. The
 //! append time may decrease after such a marker.
 
-use super::encoding::{Encoding, has_valid_skips};
+use super::encoding::{Encoding, RecordLayout, has_valid_skips};
 use super::envelope::{ENVELOPE_BYTES, Envelope};
 use super::error::{FormatError, Structure};
 use super::fields::{FieldReader, FieldWriter};
 use super::record_batch::{RECORD_PREFIX_BYTES, RECORDS_PER_BATCH_MAX};
 use crate::WallTime;
 use crate::id::{BLOCK_BYTES, Epoch, Offset};
+use crate::transaction::{self, Role};
 
 /// The maximum size of a batch, including its header.
 pub const BATCH_BYTES_MAX: usize = 4 << 20;
@@ -44,11 +46,11 @@ pub(crate) const ENVELOPE: Envelope =
     Envelope { what: Structure::Batch, magic: *b"PBAT", version: 1, header_bytes: 80 };
 
 /// Each batch has the lowest version that knows its encoding, so that older releases can read it.
-const LATEST_ENVELOPE: Envelope = Envelope { version: 3, ..ENVELOPE };
+const LATEST_ENVELOPE: Envelope = Envelope { version: 4, ..ENVELOPE };
 const VERSION_AT: usize = 4;
 const KIND_AT: usize = 76;
 const ENCODING_AT: usize = 77;
-const RESERVED_AT: usize = 78;
+const ROLE_AT: usize = 78;
 
 /// The values of the field `kind`.
 const RECORDS: u8 = 1;
@@ -122,13 +124,14 @@ impl BatchHeader {
         payload_crc: u32,
         stamp: &BatchStamp,
     ) -> u32 {
-        BatchHeader::write_encoded(batch, (kind, Encoding::PLAIN), records, payload_crc, stamp)
+        let content = (kind, Encoding::PLAIN, transaction::NONE);
+        BatchHeader::write_encoded(batch, content, records, payload_crc, stamp)
     }
 
-    /// Like [`write`](Self::write), for a payload in any encoding.
+    /// Like [`write`](Self::write), for a payload in any encoding, and with any role.
     pub(crate) fn write_encoded(
         batch: &mut [u8],
-        (kind, encoding): (BatchKind, Encoding),
+        (kind, encoding, role): (BatchKind, Encoding, u8),
         records: u32,
         payload_crc: u32,
         stamp: &BatchStamp,
@@ -153,9 +156,9 @@ impl BatchHeader {
             BatchKind::Marker => MARKER,
         });
         fields.u8(encoding.to_byte());
-        fields.u16(0);
+        fields.u16(role.into());
         debug_assert!(fields.position() == BATCH_HEADER_BYTES);
-        Envelope { version: encoding.batch_version(), ..ENVELOPE }.seal(header)
+        Envelope { version: version_for(encoding, role), ..ENVELOPE }.seal(header)
     }
 
     /// Writes the marker that starts the stamp's epoch at the start of `target`, and returns its
@@ -203,11 +206,19 @@ impl BatchHeader {
         Some(BatchHeader::read(header))
     }
 
-    /// It has no branch, so the compiler drops the fields that a caller does not use.
+    /// It is inlined, so that the compiler drops the fields that a caller does not use.
     #[inline]
     fn read(header: &[u8; BATCH_HEADER_BYTES]) -> BatchHeader {
         let u32_at = |at: usize| u32::from_le_bytes(field_at(header, at));
         let u64_at = |at: usize| u64::from_le_bytes(field_at(header, at));
+        let fields = producer_fields(header);
+        let producer = match header[ROLE_AT] {
+            transaction::NONE => fields,
+            transaction::DATA => {
+                Producer { sequence: fields.sequence & u64::from(u32::MAX), ..fields }
+            }
+            _ => Producer::default(),
+        };
         BatchHeader {
             kind: if header[KIND_AT] == MARKER { BatchKind::Marker } else { BatchKind::Records },
             total_bytes: u32_at(12),
@@ -218,7 +229,7 @@ impl BatchHeader {
                 epoch: Epoch::from_packed(u64_at(24)),
                 append_time: WallTime(u64_at(32)),
                 client_time: WallTime(u64_at(40)),
-                producer: Producer { id: u64_at(48), sequence: u64_at(56), epoch: u32_at(64) },
+                producer,
             },
             header_crc: u32_at(8),
         }
@@ -260,6 +271,9 @@ impl BatchHeader {
             BatchKind::Records if encoding_of(batch).is_framed() => {
                 check_records(payload, self.records)
             }
+            BatchKind::Records if batch[ROLE_AT] == transaction::LIST => {
+                transaction::AbortList::decode(payload).map(drop)
+            }
             BatchKind::Records if !has_valid_skips(encoding_of(batch), payload, self.records) => {
                 Err(ENVELOPE.field("records", u64::from(self.records)))
             }
@@ -294,7 +308,30 @@ fn envelope_of(batch: &[u8]) -> Envelope {
     match batch.get(VERSION_AT..VERSION_AT + 2) {
         Some([1, 0]) => ENVELOPE,
         Some([2, 0]) => Envelope { version: 2, ..ENVELOPE },
+        Some([3, 0]) => Envelope { version: 3, ..ENVELOPE },
         _ => LATEST_ENVELOPE,
+    }
+}
+
+#[inline]
+fn version_for(encoding: Encoding, role: u8) -> u16 {
+    if role == transaction::NONE { encoding.batch_version() } else { LATEST_ENVELOPE.version }
+}
+
+/// Returns the part that a batch with a validated header has in a transaction.
+#[inline]
+pub fn role_of(batch: &[u8]) -> Option<Role> {
+    let header = batch.first_chunk()?;
+    Role::decode(header[ROLE_AT], producer_fields(header))
+}
+
+/// Returns the three producer fields as they are stored.
+#[inline]
+fn producer_fields(header: &[u8; BATCH_HEADER_BYTES]) -> Producer {
+    Producer {
+        id: u64::from_le_bytes(field_at(header, 48)),
+        sequence: u64::from_le_bytes(field_at(header, 56)),
+        epoch: u32::from_le_bytes(field_at(header, 64)),
     }
 }
 
@@ -321,9 +358,9 @@ fn validate(bytes: &[u8]) -> Result<&[u8; BATCH_HEADER_BYTES], FormatError> {
     if !matches!(bytes[KIND_AT], RECORDS | MARKER) {
         return Err(ENVELOPE.field("kind", u64::from(bytes[KIND_AT])));
     }
-    let encoding = match (bytes[ENCODING_AT], u16::from_le_bytes(field_at(bytes, RESERVED_AT))) {
+    let encoding = match (bytes[ENCODING_AT], u16::from_le_bytes(field_at(bytes, ROLE_AT))) {
         (0, 0) if envelope.version == ENVELOPE.version => Encoding::PLAIN,
-        (byte, reserved) => decode_encoding(header.kind, envelope, byte, reserved)?,
+        _ => decode_encoding(&header, envelope, bytes)?,
     };
     header.check_limits(encoding)?;
     Ok(bytes)
@@ -332,19 +369,31 @@ fn validate(bytes: &[u8]) -> Result<&[u8; BATCH_HEADER_BYTES], FormatError> {
 /// Decodes the end of a header that is not that of a valid plain batch.
 #[cold]
 fn decode_encoding(
-    kind: BatchKind,
+    header: &BatchHeader,
     envelope: Envelope,
-    byte: u8,
-    reserved: u16,
+    bytes: &[u8; BATCH_HEADER_BYTES],
 ) -> Result<Encoding, FormatError> {
+    let byte = bytes[ENCODING_AT];
+    let role = if envelope.version == LATEST_ENVELOPE.version { bytes[ROLE_AT] } else { 0 };
     let is_expected = |it: &Encoding| {
-        it.batch_version() == envelope.version && (byte == 0 || kind == BatchKind::Records)
+        version_for(*it, role) == envelope.version
+            && (envelope.version == ENVELOPE.version || header.kind == BatchKind::Records)
     };
-    match (Encoding::from_byte(byte).ok().filter(is_expected), reserved) {
-        (Some(encoding), 0) => Ok(encoding),
-        (Some(_), _) => Err(ENVELOPE.field("reserved", u64::from(reserved))),
-        (None, _) => Err(ENVELOPE.field("flags", u64::from(byte))),
+    let Some(encoding) = Encoding::from_byte(byte).ok().filter(is_expected) else {
+        return Err(ENVELOPE.field("flags", u64::from(byte)));
+    };
+    let last_bytes = u16::from_le_bytes(field_at(bytes, ROLE_AT));
+    if last_bytes != u16::from(role) {
+        return Err(ENVELOPE.field("reserved", u64::from(last_bytes)));
     }
+    let fits_role = match role_of(bytes) {
+        None => role == transaction::NONE,
+        Some(Role::Data(id)) => id.producer != 0,
+        Some(Role::End { .. } | Role::List { .. }) => {
+            encoding.layout == RecordLayout::Gap && header.records == 1
+        }
+    };
+    if fits_role { Ok(encoding) } else { Err(ENVELOPE.field("role", u64::from(role))) }
 }
 
 fn check_records(payload: &[u8], records: u32) -> Result<(), FormatError> {

@@ -78,13 +78,13 @@ fn batch_over_the_limit_is_refused_and_keeps_what_it_had() {
 #[test]
 fn newer_version_is_distinguished_from_a_flipped_bit() {
     let mut newer = encode(&[b"one"], &stamp(0));
-    let envelope = super::Envelope { version: 4, ..ENVELOPE };
+    let envelope = super::Envelope { version: 5, ..ENVELOPE };
     envelope.seal(&mut newer[..BATCH_HEADER_BYTES]);
     let mut flipped = encode(&[b"one"], &stamp(0));
     flipped[4] ^= 2;
 
     let what = ENVELOPE.what;
-    let expected = FormatError::NewerVersion { what, found: 4, supported: 3 };
+    let expected = FormatError::NewerVersion { what, found: 5, supported: 4 };
     assert_eq!(BatchHeader::decode(&newer), Err(expected));
     assert!(matches!(BatchHeader::decode(&flipped), Err(FormatError::HeaderCrc { .. })));
 }

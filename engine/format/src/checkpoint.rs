@@ -6,7 +6,7 @@
 //!
 //! | bytes | field |
 //! |---|---|
-//! | 24 | wrapped header, magic `PCKP`, version 4 |
+//! | 24 | wrapped header, magic `PCKP`, version 4, or 5 in the row of a log with transactions |
 //! | 8 | sequence of this checkpoint |
 //! | 16 + 4 | partition: stream id, index |
 //! | 4 + n | stream name |
@@ -67,6 +67,10 @@ use crate::id::{BootId, Epoch, Offset, PartitionId, Position, SegmentId, StreamN
 pub const CHECKPOINT_BYTES_MAX: usize = 64 << 20;
 
 pub(crate) const ENVELOPE: Envelope = Envelope::of_payload(Structure::Checkpoint, *b"PCKP", 4);
+
+/// The same fields. A release that knows no transactions rejects this version, instead of dropping
+/// them from the row and serving their aborted records.
+pub(crate) const WITH_TRANSACTIONS: Envelope = Envelope { version: 5, ..ENVELOPE };
 
 /// Where an epoch starts in a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -283,16 +287,9 @@ impl Checkpoint {
     /// [`FormatError`]: the checkpoint is invalid. Use the other slot, or take the partition
     /// offline.
     pub fn decode(bytes: &[u8]) -> Result<Checkpoint, FormatError> {
-        let older = |version| {
-            let envelope = Envelope { version, ..ENVELOPE };
-            envelope.unwrap(bytes).map(|fields| (fields, version))
-        };
-        let (mut fields, version) = match ENVELOPE.unwrap(bytes) {
-            Err(FormatError::Field { field: "version", value: 1, .. }) => older(1)?,
-            Err(FormatError::Field { field: "version", value: 2, .. }) => older(2)?,
-            Err(FormatError::Field { field: "version", value: 3, .. }) => older(3)?,
-            fields => (fields?, ENVELOPE.version),
-        };
+        let envelope = WITH_TRANSACTIONS.or_earlier(bytes);
+        let version = envelope.version;
+        let mut fields = envelope.unwrap(bytes)?;
         let checkpoint = decode_checkpoint(&mut fields, version)?;
         fields.end()?;
         checkpoint.check_order()?;

@@ -229,7 +229,7 @@ mod tests {
     fn slot_of_a_newer_release_hides_the_older_slot() {
         let mut file = Vec::new();
         write(&mut file, &checkpoint(1));
-        let mut envelope = super::super::checkpoint::ENVELOPE;
+        let mut envelope = super::super::checkpoint::WITH_TRANSACTIONS;
         envelope.version += 1;
         envelope.seal(&mut file[..24]);
 

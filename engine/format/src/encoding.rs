@@ -26,7 +26,8 @@ pub enum RecordLayout {
     Opaque,
     /// A keyed batch from which compaction has removed some records. It cannot be appended.
     Sparse,
-    /// Offsets whose records compaction has all removed. It has no payload, and cannot be appended.
+    /// Offsets without records: compaction has removed them, or their transaction was aborted, or
+    /// the offset marks the end of a transaction. It has no payload, and cannot be appended.
     Gap,
 }
 
@@ -193,6 +194,8 @@ impl<'a> Iterator for PayloadRecords<'a> {
         match self.layout {
             RecordLayout::Keyed => Record::decode(record),
             RecordLayout::Sparse => self.after_skips(record),
+            // The payload of an abort list holds no records.
+            RecordLayout::Gap => None,
             _ => Some(Record::new(record)),
         }
     }

@@ -53,6 +53,8 @@ pub mod stored_batch;
 #[doc(hidden)]
 pub mod table;
 mod time;
+#[doc(hidden)]
+pub mod transaction;
 pub mod watermarks;
 
 pub use batch::{

@@ -8,7 +8,8 @@ use super::batch::{BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchHeader, BatchKind, 
 use super::compression::Compression;
 use super::encoding::{Encoding, PayloadRecords, RecordLayout, has_valid_skips, split_record};
 use super::record::Record;
-use crate::WallTime;
+use crate::transaction::Role;
+use crate::{Producer, WallTime};
 
 pub use super::record_batch_builder::RecordBatchBuilder;
 
@@ -118,7 +119,7 @@ impl RecordBatch {
         let (timestamp_max, lacks_key) = check_records(encoding.layout, &payload, records)?;
         Ok(RecordBatch {
             payload,
-            summary: PayloadSummary { records, crc, encoding, timestamp_max, lacks_key },
+            summary: PayloadSummary { records, crc, encoding, timestamp_max, lacks_key, role: 0 },
         })
     }
 
@@ -239,6 +240,11 @@ impl RecordBatch {
         &self.summary
     }
 
+    #[doc(hidden)]
+    pub fn summary_mut(&mut self) -> &mut PayloadSummary {
+        &mut self.summary
+    }
+
     /// Returns the number of records. An append rejects an empty batch.
     #[must_use]
     pub fn records(&self) -> u32 {
@@ -294,6 +300,8 @@ pub struct PayloadSummary {
     pub timestamp_max: WallTime,
     /// Some record has no key. The keys of an opaque batch are not checked.
     pub lacks_key: bool,
+    /// The byte for its role in a transaction, which the shard sets when it admits the batch.
+    pub(crate) role: u8,
 }
 
 #[doc(hidden)]
@@ -316,7 +324,15 @@ impl PayloadSummary {
                 check_records(encoding.layout, &compressed.decompress(payload)?, records)?
             }
         };
-        is_intact.map(|()| PayloadSummary { records, crc, encoding, timestamp_max, lacks_key })
+        is_intact?;
+        Ok(PayloadSummary { records, crc, encoding, timestamp_max, lacks_key, role: 0 })
+    }
+
+    /// Gives the batch a role in a transaction. Returns the producer that its stamp must have.
+    pub fn set_role(&mut self, role: Role, sender: Producer) -> Producer {
+        let fields;
+        (self.role, fields) = role.encode(sender);
+        fields
     }
 
     /// Writes a header and a copy of the payload at the start of `target`. Returns the size
@@ -331,7 +347,7 @@ impl PayloadSummary {
     /// Writes the header at the start of `batch`, whose payload is already in place.
     pub fn write_header(&self, batch: &mut [u8], stamp: &BatchStamp) {
         assert!(self.records > 0, "an empty batch reached the log");
-        let kind = (BatchKind::Records, self.encoding);
+        let kind = (BatchKind::Records, self.encoding, self.role);
         BatchHeader::write_encoded(batch, kind, self.records, self.crc, stamp);
     }
 }

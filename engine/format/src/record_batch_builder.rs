@@ -114,6 +114,7 @@ impl RecordBatchBuilder {
             records: self.records,
             crc: crc32fast::hash(&self.payload),
             encoding: Encoding::of(self.layout),
+            role: 0,
             timestamp_max: self.timestamp_max,
             lacks_key: self.keys < self.records,
         };

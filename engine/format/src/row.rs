@@ -1,29 +1,34 @@
-//! A row of a table: a checkpoint, the compaction state, and an index of the log's client
-//! timestamps. The last two are optional. Release 0.2.0 ignores them, and drops them when it writes
-//! the row.
+//! A row of a table: a checkpoint, the log's transactions, the compaction state, and an index of
+//! the log's client timestamps. All but the checkpoint are optional. Release 0.2.0 ignores the last
+//! two, and drops them when it writes the row.
 //!
 //! | bytes | field after the checkpoint |
 //! |---|---|
+//! | 1 + n | 3, and the transactions (`transaction/spans.rs`) |
 //! | 1 + n | 2, and the compaction state (`compaction/state.rs`) |
 //! | 1 | 1, for this kind of index |
 //! | 4 + n x 24 | spans: end offset, highest timestamp, largest lead (signed) |
 //!
 //! The highest values mean unknown, as do the offsets after the last span.
 
-use super::checkpoint::{Checkpoint, ENVELOPE};
+use super::checkpoint::{Checkpoint, WITH_TRANSACTIONS};
+use super::checkpoint_fields::encode_checkpoint;
 use super::error::{FormatError, Structure};
 use super::fields::{FieldReader, FieldVec};
 use crate::WallTime;
 use crate::compaction::CompactionState;
 use crate::id::Offset;
+use crate::transaction::Spans;
 
 const TIMESTAMP_INDEX: u8 = 1;
 const COMPACTION_STATE: u8 = 2;
+const TRANSACTIONS: u8 = 3;
 const SPAN_BYTES: usize = 24;
 
 /// The part of a row after the checkpoint.
 #[derive(Clone, Debug, Default)]
 pub struct RowTail {
+    pub transactions: Option<Box<Spans>>,
     pub compaction: Option<Box<CompactionState>>,
     pub spans: Vec<TimestampSpan>,
 }
@@ -48,8 +53,16 @@ pub fn truncate_spans(spans: &mut Vec<TimestampSpan>, end: Offset) {
 }
 
 /// Encodes a row. Offsets beyond the checkpoint's end may be used again, so they are not indexed.
-pub fn encode_row(checkpoint: &Checkpoint, RowTail { compaction, mut spans }: RowTail) -> Vec<u8> {
-    let mut fields = FieldVec { bytes: checkpoint.encode() };
+pub fn encode_row(checkpoint: &Checkpoint, tail: RowTail) -> Vec<u8> {
+    let RowTail { transactions, compaction, mut spans } = tail;
+    let mut fields = FieldVec::default();
+    if let Some(transactions) = transactions {
+        fields.bytes = WITH_TRANSACTIONS.wrap(&encode_checkpoint(checkpoint));
+        fields.u8(TRANSACTIONS);
+        transactions.encode(&mut fields);
+    } else {
+        fields.bytes = checkpoint.encode();
+    }
     if let Some(state) = compaction {
         fields.u8(COMPACTION_STATE);
         state.encode(&mut fields);
@@ -73,13 +86,24 @@ fn encode_spans(fields: &mut FieldVec, spans: &[TimestampSpan]) {
 
 /// Decodes the part of a row after the checkpoint.
 pub fn tail_of_row(row: &[u8]) -> Result<RowTail, FormatError> {
-    let tail = row.get(ENVELOPE.or_earlier(row).wrapped_bytes(row)?..).unwrap_or_default();
-    if tail.first() != Some(&COMPACTION_STATE) {
-        return Ok(RowTail { compaction: None, spans: decode_spans(tail)? });
+    let start = WITH_TRANSACTIONS.or_earlier(row).wrapped_bytes(row)?;
+    let mut fields = FieldReader::at(row.get(start..).unwrap_or_default(), 0, Structure::Table);
+    let transactions = decode_part(&mut fields, TRANSACTIONS, Spans::decode)?;
+    let compaction = decode_part(&mut fields, COMPACTION_STATE, CompactionState::decode)?;
+    Ok(RowTail { transactions, compaction, spans: decode_spans(fields.rest())? })
+}
+
+/// Decodes the next part if it is of this `kind`.
+fn decode_part<T>(
+    fields: &mut FieldReader<'_>,
+    kind: u8,
+    decode: fn(&mut FieldReader<'_>) -> Result<T, FormatError>,
+) -> Result<Option<Box<T>>, FormatError> {
+    if fields.rest().first() != Some(&kind) {
+        return Ok(None);
     }
-    let mut fields = FieldReader::at(tail, 1, Structure::Table);
-    let compaction = Some(Box::new(CompactionState::decode(&mut fields)?));
-    Ok(RowTail { compaction, spans: decode_spans(fields.rest())? })
+    fields.u8()?;
+    Ok(Some(Box::new(decode(fields)?)))
 }
 
 fn decode_spans(bytes: &[u8]) -> Result<Vec<TimestampSpan>, FormatError> {

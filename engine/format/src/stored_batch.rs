@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 
-use super::batch::{BATCH_HEADER_BYTES, BatchHeader, BatchKind, Producer, encoding_of};
+use super::batch::{BATCH_HEADER_BYTES, BatchHeader, BatchKind, Producer, encoding_of, role_of};
 use super::compression::Compression;
 use super::descriptor::Descriptor;
 use super::encoding::{Encoding, PayloadRecords, RecordLayout};
@@ -13,6 +13,7 @@ use super::record::{Record, StoredRecord};
 use super::record_batch::BatchError;
 use crate::WallTime;
 use crate::id::{Epoch, Offset};
+use crate::transaction::Role;
 
 /// One batch of the log. `Clone` increments a reference count and does not copy the bytes.
 #[derive(Clone, Debug)]
@@ -154,6 +155,13 @@ impl StoredBatch {
     #[must_use]
     pub fn producer(&self) -> Producer {
         self.header.stamp.producer
+    }
+
+    /// Returns the part that the batch has in a transaction.
+    #[doc(hidden)]
+    #[inline]
+    pub fn role(&self) -> Option<Role> {
+        role_of(&self.bytes)
     }
 
     /// Returns the layout and the compression of the payload.

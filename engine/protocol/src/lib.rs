@@ -27,9 +27,11 @@ mod options;
 mod progress;
 mod promise_rule;
 mod push_order;
+mod recent_ends;
 mod reconciliation;
 pub mod seal;
 mod sequencer;
+mod transaction_table;
 
 pub use authority::{GateError, LeaseRule, Ownership, Standing};
 pub use ballot::{BallotError, SelfElection, next_ballot, sets_to_seal};
@@ -42,9 +44,11 @@ pub use log_start::LogStart;
 pub use message::{
     Append, Begin, Body, Hello, Message, Unable, decode_frame, encode_frame, is_hello,
 };
-pub use options::{AppendOptions, AppendTerms, Durability, Sequences};
+pub use options::{AppendOptions, AppendTerms, Durability, Sequences, TransactionTerms};
 pub use progress::{ConfirmationRound, CopyStatus, Progress, ReplicaProgress, Stage};
 pub use promise_rule::{PromiseVerdict, judge_promise, judge_take_up};
 pub use push_order::{PushOrder, PushPoint};
+pub use recent_ends::RecentEnds;
 pub use reconciliation::Reconciliation;
 pub use sequencer::{SequenceError, Sequencer};
+pub use transaction_table::TransactionTable;

@@ -1,6 +1,7 @@
 //! What a caller asks of an append.
 
 use palisade_engine_format::id::{Epoch, Offset};
+use palisade_engine_format::transaction::Decision;
 use palisade_engine_format::{Producer, WallTime};
 
 /// How durable a batch must be before its append is acknowledged.
@@ -84,6 +85,25 @@ pub struct AppendTerms {
     pub append_time_max: WallTime,
     /// The only epoch in which the batch may be appended, or [`Epoch::NONE`] for any.
     pub epoch: Epoch,
+    pub transaction: Option<TransactionTerms>,
+}
+
+/// The role in a transaction that an append asks for.
+#[derive(Clone, Copy, Debug)]
+pub enum TransactionTerms {
+    /// Records of the append's producer. See [`RecentEnds`](crate::RecentEnds) for the ticket.
+    Data {
+        number: u32,
+        ticket: u32,
+    },
+    End {
+        producer: u64,
+        number: u32,
+        decision: Decision,
+    },
+    List {
+        below: Offset,
+    },
 }
 
 impl AppendTerms {

@@ -5,14 +5,16 @@
 use palisade_engine_format::epoch_history::EpochHistory;
 use palisade_engine_format::id::{Epoch, Offset};
 use palisade_engine_format::producers::{Producers, Verdict};
+use palisade_engine_format::transaction::{Role, Spans};
 use palisade_engine_format::{
     BatchHeader, BatchKind, BatchStamp, LogPoint, ProducerEntry, WallTime, Watermarks,
 };
 
 use crate::log_match::Points;
-use crate::options::{AppendOptions, AppendTerms, Sequences};
+use crate::options::{AppendOptions, AppendTerms, Sequences, TransactionTerms};
+use crate::transaction_table::TransactionTable;
 
-/// The order of one log: its watermarks, epochs, producers and append time.
+/// The order of one log: its watermarks, epochs, producers, transactions and append time.
 #[derive(Debug)]
 pub struct Sequencer {
     watermarks: Watermarks,
@@ -22,6 +24,8 @@ pub struct Sequencer {
     committed_epoch: Epoch,
     epochs: EpochHistory,
     producers: Producers,
+    /// `None` until the log is prepared for its first transaction.
+    transactions: Option<Box<TransactionTable>>,
     /// The latest append time. Append times never decrease along a log.
     last_time: WallTime,
 }
@@ -40,6 +44,9 @@ pub enum SequenceError {
     AlreadyAppended { oldest: u64, got: u64 },
     OffsetMismatch { expected: Offset, log_end: Offset },
     OffsetsExhausted { log_end: Offset },
+    NoTransactionalProducer,
+    TransactionEnded,
+    Replaying,
 }
 
 impl Sequencer {
@@ -57,6 +64,7 @@ impl Sequencer {
             watermarks,
             epochs,
             producers,
+            transactions: None,
             last_time,
         }
     }
@@ -71,6 +79,36 @@ impl Sequencer {
 
     pub fn producers(&self) -> &Producers {
         &self.producers
+    }
+
+    #[inline]
+    pub fn transactions(&self) -> Option<&TransactionTable> {
+        self.transactions.as_deref()
+    }
+
+    /// Starts or stops tracking transactions. The batches that `spans` lack must be replayed.
+    pub fn set_transactions(&mut self, spans: Option<Spans>) {
+        let log = self.watermarks.log_start..self.watermarks.log_end;
+        self.transactions = spans.map(|spans| Box::new(TransactionTable::new(spans, log)));
+    }
+
+    /// Changes the transaction table, if there is one, and then applies the committed batches.
+    pub fn change_transactions<T>(
+        &mut self,
+        change: impl FnOnce(&mut TransactionTable) -> T,
+    ) -> Option<T> {
+        let table = self.transactions.as_mut()?;
+        let result = change(table);
+        table.commit(self.watermarks.committed);
+        Some(result)
+    }
+
+    /// The end of the committed records that no open transaction holds back.
+    #[inline]
+    pub fn stable(&self) -> Offset {
+        let Watermarks { log_start, committed, .. } = self.watermarks;
+        let first_unstable = self.transactions().and_then(TransactionTable::first_unstable);
+        first_unstable.map_or(committed, |first| first.clamp(log_start, committed))
     }
 
     pub fn last_time(&self) -> WallTime {
@@ -136,6 +174,35 @@ impl Sequencer {
             return Err(SequenceError::OffsetsExhausted { log_end });
         }
         Ok(None)
+    }
+
+    /// Checks a batch of a transaction, and returns its role.
+    ///
+    /// # Panics
+    ///
+    /// If the log was not prepared for transactions.
+    pub fn check_role(
+        &self,
+        terms: TransactionTerms,
+        options: &AppendOptions,
+    ) -> Result<Role, SequenceError> {
+        let producer = options.producer;
+        let is_data = matches!(terms, TransactionTerms::Data { .. });
+        if is_data && (producer.id == 0 || u32::try_from(producer.sequence).is_err()) {
+            return Err(SequenceError::NoTransactionalProducer);
+        }
+        let table = self.transactions().expect("a ticket has prepared the log");
+        table.check(terms, producer.id, self.watermarks.log_end)
+    }
+
+    /// Records the role of the last batch, which starts at `base_offset`.
+    ///
+    /// # Panics
+    ///
+    /// If the log was not prepared for transactions.
+    pub fn note_role(&mut self, base_offset: Offset, role: Role) {
+        let table = self.transactions.as_mut().expect("the log is prepared for transactions");
+        table.note(base_offset..self.watermarks.log_end, role);
     }
 
     /// Assigns offsets and an append time to a batch that passed
@@ -216,6 +283,9 @@ impl Sequencer {
         self.watermarks.commit(point.end);
         self.committed_epoch = self.committed_epoch.max(point.epoch);
         self.producers.settle(self.watermarks.committed);
+        if let Some(table) = &mut self.transactions {
+            table.commit(self.watermarks.committed);
+        }
     }
 
     /// Discards the entries that are not durable, because the disk has failed.
@@ -227,6 +297,7 @@ impl Sequencer {
     pub fn trim(&mut self, start: Offset) {
         self.watermarks.trim(start);
         self.epochs.trim(start);
+        self.change_transactions(|table| table.forget_below(start));
     }
 
     /// Returns where the log would end after a truncation that also drops the markers at `to`.
@@ -279,6 +350,8 @@ impl Sequencer {
         self.producers.truncate(to);
         self.truncate_epochs(to, last);
         self.watermarks.truncate(to);
+        let log_start = self.watermarks.log_start;
+        self.change_transactions(|table| table.truncate(log_start..to));
     }
 
     /// Drops every entry. The log continues at `start`.
@@ -287,6 +360,7 @@ impl Sequencer {
         (self.durable_epoch, self.committed_epoch) = (start.epoch, start.epoch);
         self.epochs = EpochHistory::starting_at(start);
         self.producers = producers;
+        self.change_transactions(|table| table.truncate(start.end..start.end));
     }
 }
 
@@ -303,6 +377,7 @@ mod tests {
             sequences: Sequences::CountBatches,
             append_time_max: AppendTerms::NOW,
             epoch: Epoch::NONE,
+            transaction: None,
         }
     }
 

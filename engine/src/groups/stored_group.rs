@@ -28,8 +28,8 @@ pub(super) type Change = (Vec<u8>, Option<Vec<u8>>);
 
 /// One group's part of the table.
 pub(super) struct StoredGroup<'a> {
-    name: &'a str,
-    table: &'a Table,
+    pub(super) name: &'a str,
+    pub(super) table: &'a Table,
     view: &'a StreamView,
 }
 

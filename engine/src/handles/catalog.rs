@@ -178,6 +178,11 @@ impl Catalog {
         !is_used
     }
 
+    /// Returns whether no partition, usable or not, has this id.
+    pub(super) fn lacks(&self, id: &PartitionId) -> bool {
+        !self.by_id.contains_key(id) && !self.missing.contains(id) && !self.is_offline(id)
+    }
+
     /// Returns whether any partition, usable or not, has this stream id.
     pub(super) fn has_stream(&self, stream: StreamId) -> bool {
         self.by_id.range(all_of(stream)).next().is_some()

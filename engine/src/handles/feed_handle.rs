@@ -97,7 +97,8 @@ impl FeedHandle {
             self.entries.push(None);
             self.entries.len() - 1
         });
-        let start = Start { slot: partition.slot, from, bytes_max, payloads: PayloadCheck::Later };
+        let Partition { slot, isolation, .. } = *partition;
+        let start = Start { slot, from, bytes_max, isolation, payloads: PayloadCheck::Later };
         self.apply_truncations();
         self.entries[key] = Some(Entry {
             token,

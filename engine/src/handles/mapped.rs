@@ -23,6 +23,7 @@ use palisade_engine_store::{
 /// - While the map or any of its batches is alive, the file is not recycled and takes disk space,
 ///   even after a trim.
 /// - The lease is checked only once, when the segment is mapped.
+/// - The batches are [raw](crate::Isolation::Raw): they include open and aborted transactions.
 #[derive(Clone, Debug)]
 pub struct MappedSegment {
     map: SegmentMap,

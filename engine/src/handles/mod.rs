@@ -36,6 +36,7 @@ mod shutdown;
 mod state_claims;
 mod streams;
 mod subscription;
+mod ticket;
 mod timestamp_search;
 mod tombstone_check;
 
@@ -57,7 +58,7 @@ use self::catalog::Catalog;
 use self::partition::MAILBOX_RETRY_AFTER;
 use self::shard_task::EnvironmentType;
 use self::shards::ShardHandle;
-use crate::partition::{GateState, ReplicaFault};
+use crate::partition::{GateState, Isolation, ReplicaFault};
 use crate::shard::{PartitionRecord, Request, Sent, ShardCounters, Task};
 
 pub use crate::shard::{CloseError, CreateError, PartitionOpened};
@@ -86,6 +87,7 @@ pub use retention_gate::RetentionGate;
 pub use shards::ShardIndex;
 pub use shutdown::CloseReport;
 pub use subscription::Subscription;
+pub use ticket::Ticket;
 
 /// An open data directory with its partitions and shard threads.
 ///
@@ -452,7 +454,31 @@ impl Engine {
             sequences: Sequences::default(),
             append_time_max: AppendTerms::NOW,
             append_epoch: Epoch::NONE,
+            transaction: None,
+            isolation: Isolation::default(),
         }
+    }
+
+    /// Returns whether the partition is known not to exist, and so has no records.
+    pub(crate) fn lacks(&self, id: &PartitionId) -> bool {
+        self.shared.catalog(|catalog| catalog.lacks(id))
+    }
+
+    /// Returns the partitions that have committed records above their stable offset.
+    #[must_use]
+    pub fn held_back_partitions(&self) -> Vec<Partition> {
+        let is_held_back = |record: &&Arc<PartitionRecord>| {
+            let status = &record.status;
+            // The committed end is read first, so that its growth cannot count.
+            status.has_transactions() && status.watermarks.load().committed > status.stable()
+        };
+        let records: Vec<_> =
+            self.shared.catalog(|it| it.records().filter(is_held_back).cloned().collect());
+        records.into_iter().map(|record| self.handle(record)).collect()
+    }
+
+    pub(crate) fn holds(&self, partition: &Partition) -> bool {
+        Arc::ptr_eq(&self.shared, &partition.engine)
     }
 }
 

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use palisade_engine_format::id::{Epoch, Offset, PartitionId, PartitionName};
+use palisade_engine_format::transaction::{Decision, TransactionId};
 use palisade_engine_format::{DirectoryMode, RecordBatch, WallTime, Watermarks};
 use palisade_engine_io::clock::Clock;
 use palisade_engine_io::disk::{DiskError, DiskSpace};
 use palisade_engine_io::runtime::Runtime;
-use palisade_engine_protocol::{AppendOptions, AppendTerms, Sequences};
+use palisade_engine_protocol::{AppendOptions, AppendTerms, Sequences, TransactionTerms};
 use palisade_engine_store::{
     AppendBatch, ChangeError, CompactionError, MapSource, PartitionSettings, PayloadCheck,
     ReadError, Setting,
@@ -27,11 +28,12 @@ use super::record_stream::RecordStream;
 use super::reservation::Reservation;
 use super::shards::{ShardHandle, ShardIndex};
 use super::state_claims::{IsOpen, StateClaim};
-use crate::partition::CompactionStatus;
+use super::ticket::{self, Ticket};
 use crate::partition::{
     AppendError, AppendReply, Appended, EpochEnd, Freshness, LogBounds, Read, ReadAnswer, ReadMode,
     UncheckedAnswer, Verification, Wait,
 };
+use crate::partition::{CompactionStatus, Isolation, OpenTransaction};
 use crate::shard::{Change, PartitionRecord, Query, Request, Sent, Slot};
 
 /// How long a caller should wait after finding the mailbox full: a few loop iterations of a busy
@@ -48,6 +50,7 @@ pub(super) const MAILBOX_RETRY_AFTER: Duration = Duration::from_millis(1);
 /// | write | [`appender`](Self::appender), [`append`](Self::append), [`append_many`](Self::append_many), [`reserve`](Self::reserve), [`sync`](Self::sync) |
 /// | read | [`records`](Self::records), [`reader`](Self::reader), [`read`](Self::read), [`wait_for`](Self::wait_for) |
 /// | fence | [`in_epoch`](Self::in_epoch), [`read_confirmed`](Self::read_confirmed) |
+/// | see transactions | [`stable_offset`](Self::stable_offset), [`with_isolation`](Self::with_isolation), [`open_transactions`](Self::open_transactions) |
 /// | search by time | [`Self::offset_at`], [`Self::offset_at_timestamp`] |
 /// | find where an epoch ends | [`epoch_end`](Self::epoch_end) |
 /// | delete records | [`trim`](Self::trim), [`truncate`](Self::truncate) |
@@ -63,6 +66,8 @@ pub struct Partition {
     pub(super) append_time_max: WallTime,
     /// [`Epoch::NONE`] allows every epoch.
     pub(super) append_epoch: Epoch,
+    pub(super) transaction: Option<TransactionTerms>,
+    pub(super) isolation: Isolation,
 }
 
 impl Partition {
@@ -88,6 +93,13 @@ impl Partition {
     #[must_use]
     pub fn watermarks(&self) -> Watermarks {
         self.record.status.watermarks.load()
+    }
+
+    /// Returns the offset at which reads end, without waiting for the shard. It is the first offset
+    /// of the oldest open [transaction](crate::transactions), or else the committed end.
+    #[must_use]
+    pub fn stable_offset(&self) -> Offset {
+        self.record.status.stable()
     }
 
     /// Returns the epoch in which this node owns the partition, if it does.
@@ -131,6 +143,12 @@ impl Partition {
     #[must_use]
     pub fn with_sequences(self, sequences: Sequences) -> Partition {
         Partition { sequences, ..self }
+    }
+
+    /// Returns a handle whose reads, readers and subscriptions have this isolation.
+    #[must_use]
+    pub fn with_isolation(self, isolation: Isolation) -> Partition {
+        Partition { isolation, ..self }
     }
 
     /// Returns a handle that appends only while this node owns the partition in `epoch`. That
@@ -370,8 +388,46 @@ impl Partition {
             sequences: self.sequences,
             append_time_max: self.append_time_max,
             epoch: self.append_epoch,
+            transaction: self.transaction,
         };
         Request::Append { slot: self.slot, batch, terms, reply }
+    }
+
+    /// Returns a [`Ticket`] for one transaction. The first call durably prepares the partition, and
+    /// releases without transactions then refuse the data directory.
+    ///
+    /// # Errors
+    ///
+    /// [`AppendError::TransactionsOff`], [`AppendError::HoldsState`], and those of an append that
+    /// has written nothing.
+    pub async fn ticket(&self) -> Result<Ticket, AppendError> {
+        Ticket::take(self).await
+    }
+
+    /// Ends a transaction in this partition, with a batch that takes one offset. The call may be
+    /// repeated with the same decision.
+    ///
+    /// This is the coordinator's call. Make it yourself only to abort a transaction that has stayed
+    /// [open](Self::open_transactions) because its end was lost with other committed records.
+    ///
+    /// # Errors
+    ///
+    /// As for [`ticket`](Self::ticket) and [`append`](Self::append), but backpressure makes it wait.
+    pub async fn end_transaction(
+        &self,
+        id: TransactionId,
+        decision: Decision,
+    ) -> Result<Appended, AppendError> {
+        ticket::end(self, id, decision).await
+    }
+
+    /// Returns the transactions that hold back the reads of this partition, the oldest first.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ReadError::Closed`] or [`ReadError::LeaseExpired`].
+    pub async fn open_transactions(&self) -> Result<Vec<OpenTransaction>, ReadError> {
+        self.query(Query::OpenTransactions).await
     }
 
     /// Reads whole committed batches, starting with the one that contains `read.from`.
@@ -459,6 +515,7 @@ impl Partition {
 
     /// Submits a read without waiting for it.
     pub(super) fn start_read(&self, read: Read, mode: ReadMode) -> PendingRead {
+        let mode = ReadMode { isolation: self.isolation, ..mode };
         PendingRead { read, mode, answer: self.submit_read(read, mode) }
     }
 
@@ -533,15 +590,15 @@ impl Partition {
         answer.await.unwrap_or(Err(ReadError::Closed))
     }
 
-    /// Waits until the record at `offset` is committed, and so can be read. The record need not
-    /// have been appended yet.
+    /// Waits until the record at `offset` is committed, and no open transaction holds it back. The
+    /// record need not have been appended yet.
     ///
     /// # Errors
     ///
     /// Returns a [`ReadError`] if the partition is closed or stops first, or if this node loses its
     /// ownership or its lease.
     pub async fn wait_for(&self, offset: Offset) -> Result<Watermarks, ReadError> {
-        self.query(|reply| Query::WaitFor(offset, reply)).await
+        self.query(|reply| Query::WaitFor(offset, self.isolation, reply)).await
     }
 
     /// Returns the watermarks and the epochs of the log.
@@ -766,7 +823,7 @@ impl Partition {
     ///
     /// Returns a [`ChangeError`], which is [`ChangeError::OutOfRange`] if `to` is inside a batch,
     /// above the log end, or below the log start. Under a coordinator the lower bound is
-    /// `committed`.
+    /// `committed`. [`ChangeError::HasTransactions`] protects the batches of transactions.
     ///
     /// # Examples
     ///
@@ -849,6 +906,15 @@ impl Partition {
     /// Returns whether a queue, groups or keyed state is open on this partition.
     pub(crate) fn has_open_state(&self) -> bool {
         self.engine.state_claims.handover(&self.id()).is_some()
+    }
+
+    /// Returns whether the partition has been prepared for transactions.
+    pub(crate) fn has_transactions(&self) -> bool {
+        self.record.status.has_transactions()
+    }
+
+    pub(crate) fn random_u128(&self) -> u128 {
+        self.engine.random_u128()
     }
 
     pub(crate) fn clock(&self) -> &dyn Clock {

@@ -112,7 +112,8 @@ impl Reader {
     }
 
     /// Makes the reader memory-map closed segments. The thread that calls [`next`](Self::next) then
-    /// blocks on page faults. See [`MappedSegment`] for the costs and risks.
+    /// blocks on page faults. See [`MappedSegment`] for the costs and risks. A partition that has
+    /// had transactions is read without maps.
     #[must_use]
     pub fn mapping_closed(mut self) -> Reader {
         self.maps = Maps::On { mapped: None, unmappable_until: Offset::ZERO };
@@ -317,14 +318,15 @@ impl Reader {
         let Maps::On { mapped, unmappable_until } = &mut self.maps else { return Ok(None) };
         if mapped.as_ref().is_none_or(|mapped| !mapped.offsets().contains(&from)) {
             *mapped = None;
-            if from < *unmappable_until || self.pending.is_some() {
+            let has_transactions = || self.partition.has_transactions();
+            if from < *unmappable_until || self.pending.is_some() || has_transactions() {
                 return Ok(None);
             }
             let watermarks = self.partition.watermarks();
             *mapped = match self.partition.map_closed(from, self.verification).await {
                 // An ordinary read can wait for room, and for a record that is not committed yet.
                 Err(ReadError::Busy { .. } | ReadError::BeyondEnd { .. }) => return Ok(None),
-                mapped => mapped?,
+                mapped => mapped?.filter(|_| !has_transactions()),
             };
             *unmappable_until = watermarks.committed;
         }

@@ -3,7 +3,7 @@
 //! | at | bytes | field |
 //! |---|---|---|
 //! | 0 | 6 | `PSTATE` |
-//! | 6 | 1 | purpose: 1 keyed state, 2 queue, 3 consumer groups |
+//! | 6 | 1 | purpose: 1 keyed state, 2 queue, 3 consumer groups, 4 transactions |
 //! | 7 | 1 | kind: 0 changes, 1 attachment, 4 to 7 a snapshot part (+1 first, +2 last) |
 //! | 8 | 8 | the writer's epoch, or 0 in a standalone engine |
 //! | 16 | | the body |
@@ -31,6 +31,7 @@ pub(crate) enum Purpose {
     Keyed = 1,
     Queue = 2,
     Groups = 3,
+    Transactions = 4,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -52,6 +52,9 @@ pub enum StateError {
     /// The partition has retention limits, which would delete live state. Remove them.
     #[error("the partition has retention limits, which would delete its state")]
     HasRetention,
+    /// The partition has taken part in transactions, which could hold its state back.
+    #[error("the partition has taken part in transactions, and cannot hold a queue or other state")]
+    HasTransactions,
     /// The partition holds ordinary records, or another kind of state. Use another partition.
     #[error("the batch at offset {offset} does not belong to this kind of state")]
     Foreign {

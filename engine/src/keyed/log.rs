@@ -80,6 +80,9 @@ impl StateLog {
         if partition.settings().await?.retention.is_limited() {
             return Err(StateError::HasRetention);
         }
+        if partition.has_transactions() {
+            return Err(StateError::HasTransactions);
+        }
         // This also commits the entries of an earlier writer that never learned their outcome.
         let end = partition.sync().await?;
         let replayed = replay(&partition, purpose, end).await?;

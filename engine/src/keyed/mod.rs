@@ -31,10 +31,10 @@ pub(crate) mod replay;
 mod state;
 mod state_batch;
 pub(crate) mod table;
+pub(crate) mod table_task;
 pub(crate) mod task;
-pub(crate) mod transaction;
 
 pub use error::StateError;
 pub use state::KeyedState;
 pub use state_batch::StateBatch;
-pub use transaction::{BATCH_BYTES_MAX, KEY_BYTES_MAX, STATE_BYTES_MAX, VALUE_BYTES_MAX};
+pub use table_task::{BATCH_BYTES_MAX, KEY_BYTES_MAX, STATE_BYTES_MAX, VALUE_BYTES_MAX};

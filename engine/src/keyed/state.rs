@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::entry::Purpose;
 use super::error::StateError;
 use super::state_batch::StateBatch;
-use super::transaction::Transactions;
+use super::table_task::TableHandle;
 use crate::handles::Partition;
 use crate::partition::Freshness;
 
@@ -19,7 +19,7 @@ use crate::partition::Freshness;
 /// epoch ends. A read sees every write that was confirmed before it began, on any node, or fails.
 #[derive(Clone, Debug)]
 pub struct KeyedState {
-    transactions: Transactions,
+    table: TableHandle,
     freshness: Freshness,
 }
 
@@ -32,8 +32,8 @@ impl KeyedState {
     /// Returns a [`StateError`] if the partition is in use, is not owned, has retention limits,
     /// holds other data, or cannot be read from its last snapshot on.
     pub async fn open(partition: Partition) -> Result<KeyedState, StateError> {
-        let transactions = Transactions::open(&partition, Purpose::Keyed).await?;
-        Ok(KeyedState { transactions, freshness: Freshness::Latest })
+        let table = TableHandle::open(&partition, Purpose::Keyed).await?;
+        Ok(KeyedState { table, freshness: Freshness::Latest })
     }
 
     /// Returns a handle whose reads have this freshness. The default is [`Freshness::Latest`].
@@ -53,7 +53,7 @@ impl KeyedState {
     /// that it is still the owner, or the [`StateError`] that has closed the state.
     pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Bytes>, StateError> {
         let key = key.as_ref().to_vec();
-        self.transactions.read(self.freshness, move |table| table.get(&key).cloned()).await
+        self.table.read(self.freshness, move |table| table.get(&key).cloned()).await
     }
 
     /// Returns all pairs whose key starts with `prefix`, in order and as of one instant.
@@ -64,9 +64,7 @@ impl KeyedState {
     pub async fn scan(&self, prefix: impl AsRef<[u8]>) -> Result<Vec<(Bytes, Bytes)>, StateError> {
         let prefix = prefix.as_ref().to_vec();
         let share = |(key, value): (&Bytes, &Bytes)| (key.clone(), value.clone());
-        self.transactions
-            .read(self.freshness, move |it| it.scan(&prefix, None).map(share).collect())
-            .await
+        self.table.read(self.freshness, move |it| it.scan(&prefix, None).map(share).collect()).await
     }
 
     /// Sets the value of `key`.
@@ -117,18 +115,18 @@ impl KeyedState {
     /// [`StateError`] lists the errors that change nothing, such as a mismatch or a full disk.
     /// After any other, the state is closed, and the batch may or may not have been stored.
     pub async fn write(&self, batch: StateBatch) -> Result<(), StateError> {
-        self.transactions.run(|transaction| batch.apply(transaction)).await?
+        self.table.run(|task| batch.apply(task)).await?
     }
 
     /// Returns whether the state has closed, after which every call fails.
     #[must_use]
     pub fn is_closed(&self) -> bool {
-        self.transactions.task().is_closed()
+        self.table.task().is_closed()
     }
 
     /// Finishes the calls so far, and closes the state for all clones of this handle. Dropping the
     /// last clone does the same in the background.
     pub async fn close(&self) {
-        self.transactions.task().close().await;
+        self.table.task().close().await;
     }
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::error::StateError;
-use super::transaction::Transaction;
+use super::table_task::TableTask;
 
 /// Changes that [`KeyedState::write`](super::KeyedState::write) applies atomically and in order, if
 /// every condition holds before the first of them.
@@ -38,13 +38,13 @@ impl StateBatch {
         self
     }
 
-    pub(super) fn apply(self, transaction: &mut Transaction) -> Result<(), StateError> {
+    pub(super) fn apply(self, task: &mut TableTask) -> Result<(), StateError> {
         for (key, expected) in self.conditions {
-            let found = transaction.table().get(&key);
+            let found = task.table().get(&key);
             if found.map(Bytes::as_ref) != expected.as_deref() {
                 return Err(StateError::Mismatch { key: key.into(), found: found.cloned() });
             }
         }
-        transaction.write(&self.changes)
+        task.write(&self.changes)
     }
 }

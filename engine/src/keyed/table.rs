@@ -37,7 +37,7 @@ impl Table {
 
     /// Stores a copy of the pair, so that the table never pins a larger buffer. Returns the
     /// previous value.
-    pub(super) fn set(&mut self, key: &[u8], value: Option<&[u8]>) -> Option<Bytes> {
+    pub(crate) fn set(&mut self, key: &[u8], value: Option<&[u8]>) -> Option<Bytes> {
         self.bytes += value.map_or(0, |value| pair_bytes(key, value));
         let old = match (value.map(Bytes::copy_from_slice), self.pairs.get_mut(key)) {
             (Some(value), Some(old)) => Some(std::mem::replace(old, value)),

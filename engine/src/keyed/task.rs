@@ -138,6 +138,14 @@ impl<R: Send + 'static> TaskHandle<R> {
         Err(self.closed().await)
     }
 
+    /// Sends a request that has no reply. Later requests are served after it.
+    pub(crate) async fn post(&self, request: R) -> Result<(), StateError> {
+        match self.requests.send(Some(request)).await {
+            Ok(()) => Ok(()),
+            Err(_ended) => Err(self.closed().await),
+        }
+    }
+
     /// Waits until the task has ended, and returns the reason.
     pub(crate) async fn closed(&self) -> StateError {
         self.requests.closed().await;

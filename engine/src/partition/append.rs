@@ -28,6 +28,7 @@ use super::api::reply::Reply;
 use super::log::{LogState, PartitionLog};
 use super::schedule::task_flags::Task;
 use super::state::pipeline::{AckAt, PendingAck, QueuedAppend};
+use super::transactions::Replayer;
 
 /// The retry delay while an epoch is starting: the time of a few writes and round trips.
 const READY_RETRY_AFTER: Duration = Duration::from_millis(5);
@@ -120,7 +121,7 @@ impl PartitionLog {
     fn admit(
         self: &Rc<Self>,
         space: Space,
-        batch: AppendBatch,
+        mut batch: AppendBatch,
         terms: AppendTerms,
         reply: AppendReply,
     ) {
@@ -141,8 +142,22 @@ impl PartitionLog {
             Err(error) => return self.reject(reply, error),
         };
 
+        let role = terms.transaction.map(|it| state.sequencer.check_role(it, &options));
+        let role = match role.transpose() {
+            Ok(role) => role,
+            Err(error) => {
+                drop(state);
+                Replayer(self).start_if_due();
+                return self.reject(reply, error.into());
+            }
+        };
+
         let time = self.context.clock.wall().min(terms.append_time_max);
-        let stamp = state.sequencer.assign(epoch, records, &options, time);
+        let mut stamp = state.sequencer.assign(epoch, records, &options, time);
+        if let Some(role) = role {
+            stamp.producer = batch.summary_mut().set_role(role, stamp.producer);
+            state.sequencer.note_role(stamp.base_offset, role);
+        }
         drop(state);
         self.stored.push(space, batch, &stamp);
         let mut state = self.state.borrow_mut();
@@ -393,12 +408,13 @@ impl PartitionLog {
         }
 
         // Publish first, so that a caller with an acknowledgement sees its batch in the watermarks.
-        self.status.watermarks.publish(state.sequencer.watermarks());
+        self.publish_watermarks(&state);
         self.acknowledge(&mut state);
         let has_moved = state.sequencer.watermarks().committed > committed_before;
         drop(state);
         if has_moved {
             self.tail_moved.notify_waiters();
+            Replayer(self).start_if_due();
         }
     }
 

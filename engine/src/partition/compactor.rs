@@ -10,6 +10,7 @@ use std::time::Duration;
 use palisade_engine_format::compaction::CompactionState;
 use palisade_engine_format::id::{Epoch, NodeId, Offset};
 use palisade_engine_format::rules::CompactionRule;
+use palisade_engine_format::transaction::Aborts;
 use palisade_engine_format::{Compaction, Member};
 use palisade_engine_protocol::Body;
 use palisade_engine_store::{ChangeError, CompactionError, DirtySegments, Pass, ReadError};
@@ -19,6 +20,7 @@ use super::log::PartitionLog;
 use super::read::ROUND_RETRY_AFTER;
 use super::schedule::task_flags::Task;
 use super::schedule::watch_lists::Duty;
+use super::transactions::AbortSearch;
 use crate::replica::outbox::Outbox;
 
 /// The pause after a failed pass, because the next one may read the whole log before it fails too.
@@ -211,7 +213,7 @@ impl Compactor {
         let before = log.stored.compaction();
         let dirty = measure()?;
         if is_forced || dirty.is_pass_due {
-            self.clean_to(dirty.end.min(self.committed())).await?;
+            self.clean_to(dirty.end.min(self.stable())).await?;
         }
         // An earlier owner has cleaned further, or a repair has brought records back.
         self.clean_to(self.reports().into_iter().fold(before.floor, Offset::max)).await?;
@@ -278,7 +280,7 @@ impl Compactor {
             let clock = &self.0.context.clock;
             let partition = self.0.id;
             let began = clock.now();
-            self.plan_pass(end).ok_or(CompactionError::Interrupted)?.run(stored).await?;
+            self.plan_pass(end).await?.run(stored).await?;
             let elapsed_ms = clock.now().elapsed_for_waiter(began).as_millis();
             tracing::info!(%partition, elapsed_ms, "a compaction pass has ended");
         }
@@ -294,16 +296,53 @@ impl Compactor {
         }
     }
 
-    fn plan_pass(&self, end: Offset) -> Option<Pass> {
-        let state = self.0.state.borrow();
+    /// The offset below which the outcome of every transaction is known.
+    fn stable(&self) -> Offset {
+        let first_unstable = self.0.state.borrow().sequencer.transactions().map(|table| {
+            // The horizon must cover the ends that a pass relies on.
+            let is_committed = table.spans().end() <= self.committed();
+            if is_committed { table.first_unstable() } else { Some(Offset::ZERO) }
+        });
+        first_unstable.flatten().map_or(self.committed(), |first| first.min(self.committed()))
+    }
+
+    async fn plan_pass(&self, end: Offset) -> Result<Pass, CompactionError> {
+        let log = &self.0;
         let committed = self.committed();
-        (end <= committed && state.fence.is_confirmed()).then(|| Pass {
-            end,
-            committed,
-            loss_generation: state.fence.loss_generation(),
-            producers: state.sequencer.producers().entries_below(committed),
-            opaque_format: self.shared().opaque_format.clone(),
-        })
+        let mut pass = {
+            let state = log.state.borrow();
+            let stable = self.stable().max(state.sequencer.watermarks().log_start);
+            if end > stable || !state.fence.is_confirmed() {
+                return Err(CompactionError::Interrupted);
+            }
+            Pass {
+                end,
+                committed,
+                loss_generation: state.fence.loss_generation(),
+                producers: state.sequencer.producers().entries_below(committed),
+                aborts: Aborts::default(),
+                opaque_format: self.shared().opaque_format.clone(),
+            }
+        };
+        if let Some(search) = self.search_aborts(end) {
+            pass.aborts = search.finish(log).await.map_err(|error| match error {
+                ReadError::Corrupt { offsets, .. } => {
+                    CompactionError::Damaged { offset: offsets.start }
+                }
+                ReadError::Disk(error) => CompactionError::Disk(error),
+                _ => CompactionError::Interrupted,
+            })?;
+        }
+        Ok(pass)
+    }
+
+    /// Forgets the aborts whose records are gone everywhere, and starts a search for the others.
+    fn search_aborts(&self, end: Offset) -> Option<AbortSearch> {
+        let purged = self.0.stored.compaction().marks.purged;
+        let sequencer = &mut self.0.state.borrow_mut().sequencer;
+        sequencer.change_transactions(|table| table.forget_below(purged))?;
+        let offsets = sequencer.watermarks().log_start..end;
+        Some(AbortSearch::new(sequencer.transactions()?, offsets, purged))
     }
 
     async fn save(&self, change: impl FnOnce(&mut CompactionState)) -> Result<(), ChangeError> {

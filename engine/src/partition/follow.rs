@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use futures_util::future::select;
+use palisade_engine_format::batch::role_of;
 use palisade_engine_format::compaction::Marks;
 use palisade_engine_format::entries::Reset;
 use palisade_engine_format::id::{Epoch, Offset};
@@ -23,6 +24,7 @@ use super::schedule::task_flags::Task;
 use super::state::follower::Follower;
 use super::state::follower_backlog::{Entry, PendingMessage};
 use super::state::role::StepDown;
+use super::transactions::{Participant, Replayer};
 use super::truncate::TruncationRequest;
 use crate::replica::outbox::Outbox;
 
@@ -46,6 +48,8 @@ enum Step {
     ResetLog(Epoch),
     /// The log, which ends at this point, must account for the sender's compaction first.
     TakeMarks(Epoch, LogPoint, Marks),
+    /// The next entry is the log's first with a role in a transaction.
+    PrepareTransactions(Epoch),
     Halt {
         committed: LogPoint,
         asked: LogPoint,
@@ -113,19 +117,24 @@ impl PartitionLog {
                 Step::Truncate(epoch, request) => {
                     let shorten =
                         async move |log: &Rc<Self>| log.truncate_to_point(epoch, request).await;
-                    self.truncate_in_background(epoch, shorten);
+                    self.change_in_background(epoch, shorten);
                     break;
                 }
                 Step::ResetLog(epoch) => {
                     let reset = Reset::default();
                     let shorten = async move |log: &Rc<Self>| log.reset_to(epoch, reset).await;
-                    self.truncate_in_background(epoch, shorten);
+                    self.change_in_background(epoch, shorten);
                     break;
                 }
                 Step::TakeMarks(epoch, last, sender) => {
                     let take =
                         async move |log: &Rc<Self>| log.take_marks(epoch, last, sender).await;
-                    self.truncate_in_background(epoch, take);
+                    self.change_in_background(epoch, take);
+                    break;
+                }
+                Step::PrepareTransactions(epoch) => {
+                    let prepare = async |log: &Rc<Self>| Participant(log.clone()).prepare().await;
+                    self.change_in_background(epoch, prepare);
                     break;
                 }
                 Step::Halt { committed, asked } => {
@@ -138,11 +147,12 @@ impl PartitionLog {
             let mut state = self.state.borrow_mut();
             let before = state.sequencer.watermarks().committed;
             self.commit_and_report(&mut state);
-            self.status.watermarks.publish(state.sequencer.watermarks());
+            self.publish_watermarks(&state);
             state.sequencer.watermarks().committed > before
         };
         if has_moved {
             self.tail_moved.notify_waiters();
+            Replayer(self).start_if_due();
         }
     }
 
@@ -203,14 +213,14 @@ impl PartitionLog {
                     return Step::TakeMarks(epoch, state.sequencer.points().last(), sender);
                 }
                 drop(state);
-                self.append_new(message)
+                self.append_new(epoch, message)
             }
         }
     }
 
     /// Appends a message's entries in order while there is space. The remainder is matched again
     /// later.
-    fn append_new(&self, message: &mut PendingMessage) -> Step {
+    fn append_new(&self, epoch: Epoch, message: &mut PendingMessage) -> Step {
         match self.activity() {
             Activity::Admitting => {}
             Activity::Paused => return Step::Blocked,
@@ -218,6 +228,9 @@ impl PartitionLog {
         }
         self.stored.schedule_submit();
         while let Some(entry) = message.entries.front() {
+            if role_of(&entry.bytes).is_some() && !self.status.has_transactions() {
+                return Step::PrepareTransactions(epoch);
+            }
             let bytes = entry.bytes.len();
             let is_full = self.stored.buffered_bytes() >= self.context.limits.gathered_bytes_max;
             if is_full || !self.stored.has_space(bytes) {
@@ -237,6 +250,9 @@ impl PartitionLog {
     fn append_entry(&self, space: Space, entry: &Entry) {
         let header = &entry.header;
         self.state.borrow_mut().sequencer.accept(header);
+        if let Some(role) = role_of(&entry.bytes) {
+            self.state.borrow_mut().sequencer.note_role(header.stamp.base_offset, role);
+        }
         if header.kind == BatchKind::Marker && header.stamp.append_time == WallTime::UNKNOWN {
             // The owner rebuilt this marker without its time. It must not precede the entries
             // before it. After a truncation it may be too late, which only makes a search start
@@ -284,19 +300,19 @@ impl PartitionLog {
         }
     }
 
-    /// Runs a truncation or reset in the background, and blocks the backlog of `epoch` until it
-    /// ends. A later epoch is not affected.
-    fn truncate_in_background(
+    /// Runs a change such as a truncation in the background, and blocks the backlog of `epoch` until
+    /// it ends. A later epoch is not affected.
+    fn change_in_background(
         self: &Rc<Self>,
         epoch: Epoch,
-        shorten: impl AsyncFnOnce(&Rc<Self>) -> Result<(), ChangeError> + 'static,
+        change: impl AsyncFnOnce(&Rc<Self>) -> Result<(), ChangeError> + 'static,
     ) {
         self.set_truncating(epoch, true);
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
-            if let Err(error) = shorten(&log).await {
+            if let Err(error) = change(&log).await {
                 tracing::warn!(partition = %log.id, %error,
-                    "cannot truncate the log yet; retrying");
+                    "cannot change the log to follow its owner yet; retrying");
                 let ended = async {
                     while !log.has_ended() {
                         log.stored.progress().notified().await;

@@ -10,7 +10,7 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
 use palisade_engine_format::epoch_history::EpochHistory;
-use palisade_engine_format::id::{Epoch, PartitionId, PartitionName};
+use palisade_engine_format::id::{Epoch, Offset, PartitionId, PartitionName};
 use palisade_engine_format::producers::Producers;
 use palisade_engine_format::{Descriptor, Policy, WallTime, Watermarks};
 use palisade_engine_io::prefetch::prefetch;
@@ -30,6 +30,7 @@ use super::schedule::watch_lists::Listing;
 use super::state::follower::Follower;
 use super::state::pipeline::{AckAt, WritePipeline};
 use super::state::role::Role;
+use super::transactions::ListCache;
 
 /// The components of one partition, with those that an append uses first.
 #[repr(C)]
@@ -56,6 +57,7 @@ pub(crate) struct PartitionLog {
     /// Fires when the oldest record exceeds the retention age.
     pub(super) expiry: Cell<Option<ExpiryTimer>>,
     pub(super) repair_request: RepairRequest,
+    pub(super) abort_lists: ListCache,
 }
 
 impl PartitionLog {
@@ -74,7 +76,11 @@ impl PartitionLog {
             expiry: Cell::new(None),
             tail_moved: TailSignal::default(),
             repair_request: RepairRequest::default(),
+            abort_lists: ListCache::default(),
         });
+        if log.state.borrow().sequencer.transactions().is_some() {
+            log.status.set_has_transactions();
+        }
         log.context.members.add(&log);
         log.publish(&log.state.borrow());
         log.status.set_halted(log.state.borrow().fence.suspect_flags().is_halted);
@@ -113,6 +119,11 @@ impl PartitionLog {
         &self.status
     }
 
+    #[inline]
+    pub(crate) fn has_transactions(&self) -> bool {
+        self.state.borrow().sequencer.transactions().is_some()
+    }
+
     /// Returns whether the log is closed or has stopped.
     pub(crate) fn has_ended(&self) -> bool {
         matches!(self.activity(), Activity::Closed | Activity::Stopped)
@@ -133,10 +144,19 @@ impl PartitionLog {
         Standing { promised: state.fence.promised(), owned: state.role.owned().filter(is_owned) }
     }
 
+    /// Publishes the watermarks and the stable offset to other threads.
+    #[inline]
+    pub(crate) fn publish_watermarks(&self, state: &LogState) {
+        if let Some(table) = state.sequencer.transactions() {
+            self.status.set_first_unstable(table.first_unstable());
+        }
+        self.status.watermarks.publish(state.sequencer.watermarks());
+    }
+
     /// Publishes the watermarks and epochs to other threads.
     pub(crate) fn publish(&self, state: &LogState) {
         self.note_changed();
-        self.status.watermarks.publish(state.sequencer.watermarks());
+        self.publish_watermarks(state);
         if self.status.promised() != state.fence.promised() {
             let election = state.fence.descriptor().filter(|d| d.policy == Policy::SelfElect);
             match election {
@@ -183,6 +203,10 @@ impl LogListener for PartitionLog {
         }
     }
 
+    fn stable_offset(&self) -> Offset {
+        self.state.borrow().sequencer.stable()
+    }
+
     fn summary(&self, promise: Option<(Epoch, Descriptor)>) -> LogSummary {
         let LogState { sequencer, fence, .. } = &*self.state.borrow();
         let (promise, descriptor) = match promise {
@@ -203,6 +227,7 @@ impl LogListener for PartitionLog {
             suspect_flags: fence.suspect_flags_in(loss_generation),
             epochs: epochs.filter(|entry| entry.start <= watermarks.durable).copied().collect(),
             producers: sequencer.producers().entries_below(watermarks.durable),
+            transactions: sequencer.transactions().map(|table| Box::new(table.spans().clone())),
         }
     }
 
@@ -260,6 +285,7 @@ impl LogState {
             Producers::from_entries(&summary.producers, context.limits.producers_max),
             last_time,
         );
+        sequencer.set_transactions(summary.transactions.map(|spans| *spans));
         let end = sequencer.durable_point();
         if is_committed {
             sequencer.commit(end);

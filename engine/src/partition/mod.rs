@@ -20,6 +20,7 @@ mod read;
 mod repair;
 mod schedule;
 mod state;
+mod transactions;
 mod trim;
 mod truncate;
 
@@ -31,7 +32,7 @@ pub use api::bounds::LogBounds;
 pub use api::grant::{Grant, GrantError, GrantOutcome, SelfElectError};
 pub(crate) use api::promise::FirstPromise;
 pub use api::promise::{HeldTerm, PromiseError, PromiseRequest, Promised, UnknownLog};
-pub use api::read::{EpochEnd, Freshness, Read, ReadAnswer, Verification, Wait};
+pub use api::read::{EpochEnd, Freshness, Isolation, Read, ReadAnswer, Verification, Wait};
 pub(crate) use api::read::{ReadMode, UncheckedAnswer};
 pub(crate) use api::reply::{Answer, ReplyPool};
 pub(crate) use api::shard_truncations::{ShardTruncationWatch, ShardTruncations};
@@ -49,6 +50,8 @@ pub(crate) use gate::ownership_feed::OwnershipInbox;
 pub(crate) use gate::state::GateState;
 pub use gate::state::Renewal;
 pub(crate) use log::PartitionLog;
+pub use transactions::OpenTransaction;
+pub(crate) use transactions::{DueList, Participant, Replayer};
 
 pub use crate::compat::partition::*;
 pub(crate) use read::Available;

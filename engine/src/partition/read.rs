@@ -1,5 +1,5 @@
 //! The path of a read: serves it from the store, or parks it until the high watermark moves. Reads
-//! never go above the high watermark.
+//! never go above the high watermark, and stable reads never above the stable offset.
 //!
 //! A linearizable read (Raft's ReadIndex) first confirms with an ack quorum that no newer owner can
 //! have acknowledged anything (`PROTOCOL.md` 25).
@@ -12,17 +12,17 @@ use std::time::Duration;
 use futures_util::future::{Either, select};
 use palisade_engine_format::id::{Epoch, Offset};
 use palisade_engine_format::rules::Rule;
+use palisade_engine_format::transaction::Aborts;
 use palisade_engine_format::{Policy, SuspectFlags, WallTime, Watermarks};
 use palisade_engine_protocol::ConfirmationRound;
-use palisade_engine_store::{
-    Ended, LIMIT_RETRY_AFTER, MapSource, PayloadCheck, ReadError, StoredRead,
-};
+use palisade_engine_store::{Ended, LIMIT_RETRY_AFTER, MapSource, ReadError, StoredRead};
 use tokio::sync::oneshot;
 
 use super::api::bounds::LogBounds;
-use super::api::read::{EpochEnd, Freshness, Read, ReadMode, UncheckedAnswer, Wait};
+use super::api::read::{EpochEnd, Freshness, Isolation, Read, ReadMode, UncheckedAnswer, Wait};
 use super::log::{LogState, PartitionLog};
 use super::schedule::tail_signal::TailWatch;
+use super::transactions::{AbortSearch, REPLAY_RETRY_AFTER, Replayer};
 
 /// The reply channel of a read.
 pub(crate) type ReadReply = oneshot::Sender<Result<UncheckedAnswer, ReadError>>;
@@ -50,7 +50,9 @@ impl PartitionLog {
             if self.context.is_standalone() { Freshness::Known } else { read.freshness };
         let read = Read { freshness, ..read };
         let now = match read.freshness {
-            Freshness::Known => self.check_fence(mode).and_then(|()| self.read_now(&read)),
+            Freshness::Known => {
+                self.check_fence(mode).and_then(|()| self.read_now(&read, mode.isolation))
+            }
             Freshness::Latest => Ok(None),
         };
         let now = match now {
@@ -78,23 +80,50 @@ impl PartitionLog {
     }
 
     /// Serves a read from memory. Returns `None` if the read has to wait or go to disk.
-    fn read_now(&self, read: &Read) -> Result<Option<UncheckedAnswer>, ReadError> {
+    fn read_now(
+        self: &Rc<Self>,
+        read: &Read,
+        isolation: Isolation,
+    ) -> Result<Option<UncheckedAnswer>, ReadError> {
         let state = self.state.borrow();
         self.check_waiting_read(&state, read)?;
-        let committed = state.sequencer.watermarks().committed;
-        if read.from >= committed {
+        let end = visible_end(&state, isolation);
+        if read.from >= end {
             self.context.store.memory.want_tail();
+            let awaits_replay = Replayer(self).start_if_due() && isolation == Isolation::Stable;
             return match read.wait {
-                Wait::No => Ok(Some(answer_of(&state, StoredRead::empty_at(read.from)))),
+                Wait::No if awaits_replay => {
+                    Err(ReadError::Busy { retry_after: REPLAY_RETRY_AFTER })
+                }
+                Wait::No => Ok(Some(answer_of(&state, StoredRead::empty_at(read.from), isolation))),
                 Wait::UpTo(_) | Wait::Forever => Ok(None),
             };
         }
-        let Some(cached) = self.stored.read_cached(read.from..committed, read.bytes_max) else {
+        let Some(cached) = self.stored.read_cached(read.from..end, read.bytes_max) else {
             return Ok(None);
         };
+        let mut answer = answer_of(&state, cached, isolation);
+        if let Some(search) = self.search_aborts(&state, read, &answer, isolation) {
+            let Some(aborts) = search.finish_now() else { return Ok(None) };
+            answer.aborts = Some(aborts);
+        }
         self.context.store.memory.want_tail();
         self.context.counters.tail_reads.add(1);
-        Ok(Some(answer_of(&state, cached)))
+        Ok(Some(answer))
+    }
+
+    /// Starts the search for the transactions that a read must hide, if it has to hide any.
+    #[inline]
+    fn search_aborts(
+        &self,
+        state: &LogState,
+        read: &Read,
+        answer: &UncheckedAnswer,
+        isolation: Isolation,
+    ) -> Option<AbortSearch> {
+        let table = state.sequencer.transactions().filter(|_| isolation == Isolation::Stable)?;
+        let purged = self.stored.compaction().marks.purged;
+        Some(AbortSearch::new(table, read.from..answer.read.next_offset, purged))
     }
 
     /// Returns whether a reader that waits here must move when the ownership ends.
@@ -104,18 +133,19 @@ impl PartitionLog {
 
     /// Serves a subscription from memory, or else tells it how to go on.
     pub(crate) fn read_or_watch(
-        &self,
+        self: &Rc<Self>,
         read: Read,
+        isolation: Isolation,
         was_owner: bool,
         watch: &Rc<TailWatch>,
     ) -> Result<Available, ReadError> {
-        match self.read_now(&Read { wait: Wait::Forever, ..read }) {
+        match self.read_now(&Read { wait: Wait::Forever, ..read }, isolation) {
             Ok(Some(answer)) => return Ok(Available::Cached(answer)),
             // A new owner is busy until its marker is committed.
             Ok(None) | Err(ReadError::Busy { .. }) => {}
             Err(error) => return Err(error),
         }
-        if read.from < self.state.borrow().sequencer.watermarks().committed {
+        if read.from < visible_end(&self.state.borrow(), isolation) {
             return Ok(Available::OnDisk);
         }
         self.check_growing(was_owner)?;
@@ -161,7 +191,7 @@ impl PartitionLog {
             };
             self.wait_to_read_again(&read, retry_after).await;
             if read.freshness == Freshness::Known {
-                match self.read_now(&read) {
+                match self.read_now(&read, mode.isolation) {
                     Ok(None) | Err(ReadError::Busy { .. }) => {}
                     Ok(Some(answer)) => return self.check_fence(mode).map(|()| answer),
                     Err(error) => return Err(error),
@@ -195,7 +225,7 @@ impl PartitionLog {
     ) -> Result<UncheckedAnswer, ReadError> {
         if read.freshness == Freshness::Latest {
             self.confirm_ownership().await?;
-            let answer = self.read_now(&read)?;
+            let answer = self.read_now(&read, mode.isolation)?;
             // The lease or the epoch may have ended since the high watermark was read
             // (`PROTOCOL.md` 25).
             self.owned_epoch(&self.state.borrow())?;
@@ -204,15 +234,15 @@ impl PartitionLog {
             }
         }
         self.check_waiting_read(&self.state.borrow(), &read)?;
-        if self.state.borrow().sequencer.watermarks().committed <= read.from {
+        if visible_end(&self.state.borrow(), mode.isolation) <= read.from {
             self.wait_for_more(&read, mode).await?;
             let state = self.state.borrow();
             if state.sequencer.watermarks().committed < read.from {
                 self.check_waiting_read(&state, &read)?;
-                return Ok(answer_of(&state, StoredRead::empty_at(read.from)));
+                return Ok(answer_of(&state, StoredRead::empty_at(read.from), mode.isolation));
             }
             drop(state);
-            if let Some(answer) = self.read_now(&Read { wait: Wait::No, ..read })? {
+            if let Some(answer) = self.read_now(&Read { wait: Wait::No, ..read }, mode.isolation)? {
                 return Ok(answer);
             }
         }
@@ -224,19 +254,31 @@ impl PartitionLog {
         };
         let _permit = permit.ok_or(ReadError::Busy { retry_after: LIMIT_RETRY_AFTER })?;
         self.context.counters.cold_reads.add(1);
-        self.read_from_disk(&read, mode.payloads).await
+        self.read_from_disk(&read, mode).await
     }
 
     pub(crate) async fn read_from_disk(
         &self,
         read: &Read,
-        payloads: PayloadCheck,
+        ReadMode { payloads, isolation, .. }: ReadMode,
     ) -> Result<UncheckedAnswer, ReadError> {
-        let found = self.stored.read_from_disk(read.from, read.bytes_max, payloads).await?;
-        let state = self.state.borrow();
+        let purged = || self.stored.compaction().marks.purged;
+        let purged_before = purged();
+        let Read { from, bytes_max, .. } = *read;
+        let found =
+            self.stored.read_from_disk(from, bytes_max, payloads, isolation.bound()).await?;
+        let mut answer = answer_of(&self.state.borrow(), found, isolation);
+        let search = self.search_aborts(&self.state.borrow(), read, &answer, isolation);
+        if let Some(search) = search {
+            answer.aborts = Some(Box::pin(search.finish(self)).await?);
+            // Compaction may have removed both an aborted batch that was read, and its abort.
+            if purged() != purged_before {
+                return Err(ReadError::Busy { retry_after: Duration::ZERO });
+            }
+        }
         // Check the lease again, because the read may have been slow (I5).
-        self.check_read(&state, read.from)?;
-        Ok(answer_of(&state, found))
+        self.check_read(&self.state.borrow(), from)?;
+        Ok(answer)
     }
 
     /// Returns the offset of the first record appended at or after `time`.
@@ -271,15 +313,20 @@ impl PartitionLog {
         self.check_read(&self.state.borrow(), offset).and(source)
     }
 
-    /// Waits until the record at `offset` is committed, even if it has not been appended yet.
-    pub(crate) async fn wait_for(&self, offset: Offset) -> Result<Watermarks, ReadError> {
+    /// Waits until the record at `offset` can be read, even if it has not been appended yet.
+    pub(crate) async fn wait_for(
+        self: &Rc<Self>,
+        offset: Offset,
+        isolation: Isolation,
+    ) -> Result<Watermarks, ReadError> {
+        Replayer(self).start_if_due();
         let was_owner = self.is_cluster_owner();
         loop {
             let moved = self.tail_moved.notified();
             {
                 let state = self.state.borrow();
                 let watermarks = state.sequencer.watermarks();
-                if watermarks.committed > offset {
+                if visible_end(&state, isolation) > offset {
                     return Ok(watermarks);
                 }
                 self.check_read(&state, watermarks.committed)?;
@@ -301,7 +348,7 @@ impl PartitionLog {
         Ok(found.map(|found| EpochEnd { epoch: found.epoch, end_offset }))
     }
 
-    /// Waits, without polling, until the high watermark passes `from` or the read times out.
+    /// Waits, without polling, until the record at `from` can be read or the read times out.
     async fn wait_for_more(&self, read: &Read, mode: ReadMode) -> Result<(), ReadError> {
         // A read that is never refused would take the same memory if it waited for a place.
         let readers_max =
@@ -320,7 +367,7 @@ impl PartitionLog {
                 {
                     let state = self.state.borrow();
                     self.check_waiting_read(&state, read)?;
-                    if state.sequencer.watermarks().committed > read.from {
+                    if visible_end(&state, mode.isolation) > read.from {
                         return Ok(());
                     }
                 }
@@ -487,6 +534,22 @@ impl PartitionLog {
     }
 }
 
-fn answer_of(state: &LogState, read: StoredRead) -> UncheckedAnswer {
-    UncheckedAnswer { read, watermarks: state.sequencer.watermarks() }
+/// The offset at which a read ends.
+#[inline]
+fn visible_end(state: &LogState, isolation: Isolation) -> Offset {
+    match isolation {
+        Isolation::Stable => state.sequencer.stable(),
+        Isolation::Raw => state.sequencer.watermarks().committed,
+    }
+}
+
+/// Returns an answer that hides no transaction yet.
+#[inline]
+fn answer_of(state: &LogState, read: StoredRead, isolation: Isolation) -> UncheckedAnswer {
+    let mut watermarks = state.sequencer.watermarks();
+    // A reader takes an answer that ends below `committed` as a sign to read on at once.
+    let end = visible_end(state, isolation).max(read.next_offset);
+    watermarks.committed = watermarks.committed.min(end);
+    let aborts = state.sequencer.transactions().map(|_| Aborts::default());
+    UncheckedAnswer { read, watermarks, aborts }
 }

@@ -90,7 +90,7 @@ impl PartitionLog {
     }
 
     /// The other replicas' nodes, which may have the lost records.
-    fn sources(&self, state: &LogState) -> Vec<NodeId> {
+    pub(super) fn sources(&self, state: &LogState) -> Vec<NodeId> {
         let own = Some(self.context.identity.node);
         state.fence.descriptor().map_or_else(Vec::new, |known| known.nodes_beside(own))
     }
@@ -118,7 +118,7 @@ impl PartitionLog {
             let mut after = at;
             while let Some(entries) = self.fetch_lost_from(node, after, end).await {
                 let marks = entries.marks.as_deref().copied().unwrap_or_default();
-                if !self.may_take(start, marks) {
+                if !self.may_take(start, marks) || self.may_lack_ends_of(&entries) {
                     break;
                 }
                 self.correct_epochs(&entries, end);
@@ -155,6 +155,14 @@ impl PartitionLog {
         let sender = Marks { purged: Offset::ZERO, ..sender };
         (is_current || sender.horizon <= start)
             && self.stored.compaction().marks.after_taking(start, sender).is_some()
+    }
+
+    /// Returns whether the entries have data of a transaction whose end this log may not have seen.
+    /// The log may have received those batches only after their compaction.
+    fn may_lack_ends_of(&self, entries: &Entries) -> bool {
+        let committed = self.state.borrow().sequencer.watermarks().committed;
+        committed < self.stored.compaction().marks.horizon
+            && entries.batches().any(|batch| batch.role().is_some())
     }
 
     /// Fetches the entries between two points from one replica. Returns `None` if it lacks them or

@@ -67,6 +67,10 @@ impl PartitionLog {
         let apply = || {
             self.state.borrow_mut().sequencer.trim(to);
             self.publish(&self.state.borrow());
+            if self.status.has_transactions() {
+                // The trim may have taken an open transaction away.
+                self.tail_moved.notify_waiters();
+            }
             // A follower may have become the owner since it began this trim.
             self.raise_log_start(to);
         };
@@ -258,6 +262,7 @@ impl PartitionLog {
             // Only committed records can be trimmed, and that replica knows more of them.
             let epoch = state.sequencer.epochs().epoch_below(committed.end);
             state.sequencer.commit(LogPoint::new(epoch, committed.end));
+            self.publish_watermarks(&state);
             self.tail_moved.notify_waiters();
         }
         drop(state);

@@ -309,6 +309,7 @@ impl PartitionLog {
             let apply = || {
                 let mut state = self.state.borrow_mut();
                 state.sequencer.reset(to, producers);
+                self.abort_lists.clear();
                 self.publish(&state);
             };
             drained.reset(reset, self.must_save_dropped(), apply).await
@@ -356,6 +357,9 @@ impl PartitionLog {
         if to < horizon {
             return Err(ChangeError::Compacted { horizon });
         }
+        if let Some(table) = state.sequencer.transactions().filter(|table| to < table.end()) {
+            return Err(ChangeError::HasTransactions { end: table.end() });
+        }
         Ok(())
     }
 
@@ -364,7 +368,7 @@ impl PartitionLog {
         let (reply, answer) = tokio::sync::oneshot::channel();
         self.read(
             Read { bytes_max: 1, ..Read::from(to) },
-            ReadMode { payloads: PayloadCheck::Now, ..ReadMode::ORDINARY },
+            ReadMode { payloads: PayloadCheck::Now, ..ReadMode::RAW },
             reply,
         );
         match answer.await.unwrap_or(Err(ReadError::Closed)) {
@@ -412,6 +416,7 @@ impl PartitionLog {
             state
                 .sequencer
                 .truncate(to, last, || Producers::from_entries(producers, producers_max));
+            self.abort_lists.clear();
             assert!(state.sequencer.durable_point() == end, "the log ends where the store does");
         }
         if self.context.is_standalone() {
@@ -487,7 +492,7 @@ impl PartitionLog {
         let mut attempts = 1;
         loop {
             // Producer ids are in the batch headers, which are always verified.
-            match self.read_from_disk(&Read::from(from), PayloadCheck::Later).await {
+            match self.read_from_disk(&Read::from(from), ReadMode::RAW).await {
                 Err(ReadError::Busy { retry_after }) if attempts < READ_ATTEMPTS_MAX => {
                     attempts += 1;
                     self.context.store.wait_to_read_again(retry_after).await;

@@ -16,7 +16,7 @@ use super::record::PartitionRecord;
 use super::report::CreateError;
 use super::request::{OnDeleted, OnOpened};
 use super::shard::Shard;
-use crate::partition::{FirstPromise, PartitionLog};
+use crate::partition::{FirstPromise, PartitionLog, Replayer};
 
 /// The most partitions on one shard. It bounds the shard's memory, and the time of its open.
 const PARTITIONS_MAX: usize = 250_000;
@@ -88,7 +88,8 @@ impl Shard {
         if let Some(ended) = self.log_of(&id).filter(|log| log.has_ended()) {
             let log = ended.reopen().await.map_err(|error| CreateError::of_reopening(id, error))?;
             self.remove_partition(id);
-            self.add(log);
+            self.add(log.clone());
+            Replayer(&log).run_at_open().await;
         }
         self.record(&id).ok_or(CreateError::UnknownId { id })
     }

@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 use super::feed_link::{Answer, Batches, Command, CursorId, FeedLink, Response, Start};
 use super::shard::Shard;
 use crate::partition::{
-    Available, PartitionLog, Read, ReadMode, ReadyList, TailWatch, UncheckedAnswer,
+    Available, Isolation, PartitionLog, Read, ReadMode, ReadyList, TailWatch, UncheckedAnswer,
 };
 
 /// What the tail caches, the scan and the other reads may each add to one response.
@@ -45,6 +45,7 @@ struct Cursor {
     id: CursorId,
     from: Offset,
     bytes_max: usize,
+    isolation: Isolation,
     payloads: PayloadCheck,
     was_owner: bool,
     watch: Rc<TailWatch>,
@@ -153,21 +154,23 @@ impl Feed {
             self.cursors.resize_with(id.key + 1, || None);
         }
         self.scan.remove(id.key);
-        self.cursors[id.key] = start.map(|Start { from, bytes_max, payloads, .. }| {
-            let watch = self.ready.watch(id.key);
-            watch.mark_ready();
-            Cursor {
-                log: log.as_ref().map(Rc::downgrade).unwrap_or_default(),
-                stored: log.as_ref().map_or(std::ptr::null(), |log| Rc::as_ptr(&log.stored)),
-                id,
-                from,
-                bytes_max,
-                payloads,
-                was_owner: log.is_some_and(|log| log.is_cluster_owner()),
-                watch,
-                was_scanned: false,
-            }
-        });
+        self.cursors[id.key] =
+            start.map(|Start { from, bytes_max, isolation, payloads, .. }| {
+                let watch = self.ready.watch(id.key);
+                watch.mark_ready();
+                Cursor {
+                    log: log.as_ref().map(Rc::downgrade).unwrap_or_default(),
+                    stored: log.as_ref().map_or(std::ptr::null(), |log| Rc::as_ptr(&log.stored)),
+                    id,
+                    from,
+                    bytes_max,
+                    isolation,
+                    payloads,
+                    was_owner: log.is_some_and(|log| log.is_cluster_owner()),
+                    watch,
+                    was_scanned: false,
+                }
+            });
     }
 
     fn serve_ready(&mut self) {
@@ -180,16 +183,18 @@ impl Feed {
             count += 1;
             self.prefetch(self.ready.peek(AHEAD), true);
             let cursor = self.cursors[key].as_ref().expect("a watch has its cursor");
-            let Cursor { id, from, bytes_max, was_owner, payloads, .. } = *cursor;
+            let Cursor { id, from, bytes_max, isolation, was_owner, payloads, .. } = *cursor;
             let read = Read { bytes_max, ..Read::from(from) };
             let Some(log) = cursor.log.upgrade() else {
                 self.answer(id, Err(ReadError::Closed));
                 continue;
             };
-            match log.read_or_watch(read, was_owner, &cursor.watch) {
+            match log.read_or_watch(read, isolation, was_owner, &cursor.watch) {
                 Ok(Available::Later) => {}
                 Ok(Available::OnDisk) => {
+                    // The scan knows nothing of transactions.
                     if payloads == PayloadCheck::Now
+                        || log.has_transactions()
                         || !self.scan.insert(key, &log.stored, read.from)
                     {
                         self.queued.push_back((id, usize::MAX));
@@ -233,16 +238,25 @@ impl Feed {
         events
             .iter()
             .for_each(|(key, _)| prefetch(&raw const self.cursors[*key], size_of::<Cursor>()));
+        let mut left = Vec::new();
         let mut rest = events.drain(..);
         while let Some((key, event)) = rest.next() {
             self.prefetch(rest.as_slice().get(AHEAD).map(|(key, _)| *key), false);
             let Some(cursor) = &mut self.cursors[key] else { continue };
             match event {
+                // The partition has left the scan, with an earlier event of this step.
+                _ if left.contains(&key) => {}
                 ScanEvent::Ended => cursor.watch.mark_ready(),
                 ScanEvent::ReadAlone(bytes) => self.queued.push_back((cursor.id, bytes)),
                 ScanEvent::Run(run) => {
                     let id = cursor.id;
                     let log = cursor.log.upgrade().ok_or(ReadError::Closed);
+                    if log.as_ref().is_ok_and(|log| log.has_transactions()) {
+                        self.scan.remove(key);
+                        cursor.watch.mark_ready();
+                        left.push(key);
+                        continue;
+                    }
                     let admitted = log.and_then(|log| log.admit_scanned(cursor.from));
                     (cursor.from, cursor.was_scanned) = (run.offsets().end, true);
                     if admitted.is_err() {
@@ -266,7 +280,8 @@ impl Feed {
         {
             let Some(cursor) = current(&mut self.cursors, id) else { continue };
             let (reply, result) = oneshot::channel();
-            let mode = ReadMode { payloads: cursor.payloads, waits_for_room: true, fence: None };
+            let Cursor { payloads, isolation, .. } = *cursor;
+            let mode = ReadMode { payloads, waits_for_room: true, fence: None, isolation };
             let read = Read { bytes_max: cursor.bytes_max.min(bytes), ..Read::from(cursor.from) };
             if let Some(log) = cursor.log.upgrade() {
                 log.read(read, mode, reply);

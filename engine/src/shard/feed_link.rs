@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 
 use super::record::Slot;
 use crate::Watermarks;
-use crate::partition::{ReadAnswer, UncheckedAnswer};
+use crate::partition::{Isolation, ReadAnswer, UncheckedAnswer};
 
 /// Names one partition of a feed, from one seek to the next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,6 +24,7 @@ pub(crate) struct Start {
     pub(crate) slot: Slot,
     pub(crate) from: Offset,
     pub(crate) bytes_max: usize,
+    pub(crate) isolation: Isolation,
     /// For the first read. The consumer verifies the later ones.
     pub(crate) payloads: PayloadCheck,
 }

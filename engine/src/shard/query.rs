@@ -1,4 +1,4 @@
-//! The requests that ask about a partition and change nothing.
+//! The requests that ask about a partition and change none of its records.
 
 use std::ops::Range;
 use std::path::Path;
@@ -10,25 +10,32 @@ use futures_util::future::{Either, select};
 use palisade_engine_format::id::{Epoch, Offset};
 use palisade_engine_format::{WallTime, Watermarks};
 use palisade_engine_io::disk::DiskSpace;
+use palisade_engine_protocol::TransactionTerms;
 use palisade_engine_store::{MapSource, PartitionSettings, ReadError};
 
 use super::record::Slot;
 use super::request::Reply;
 use super::shard::Shard;
-use crate::partition::{CompactionStatus, Compactor};
-use crate::partition::{EpochEnd, Freshness, LogBounds};
+use crate::partition::{
+    AppendError, CompactionStatus, Compactor, DueList, EpochEnd, Freshness, Isolation, LogBounds,
+    OpenTransaction, Participant,
+};
 
 /// A question about one partition, with its reply channel.
 pub(crate) enum Query {
     Map(Offset, Reply<Option<MapSource>, ReadError>),
     OffsetAt(WallTime, Reply<Offset, ReadError>),
     TimestampCandidates(Offset, WallTime, Reply<Option<Range<Offset>>, ReadError>),
-    WaitFor(Offset, Reply<Watermarks, ReadError>),
+    WaitFor(Offset, Isolation, Reply<Watermarks, ReadError>),
     EpochEnd(Epoch, Reply<Option<EpochEnd>, ReadError>),
     Bounds(Freshness, Reply<LogBounds, ReadError>),
     Settings(Reply<PartitionSettings, ReadError>),
     Compaction(Reply<CompactionStatus, ReadError>),
     UsableSpace(Reply<(Arc<Path>, DiskSpace), ReadError>),
+    Ticket(Reply<(Epoch, u32), AppendError>),
+    TakesData(TransactionTerms, u64, Reply<bool, AppendError>),
+    DueAbortList(Reply<Option<DueList>, AppendError>),
+    OpenTransactions(Reply<Vec<OpenTransaction>, ReadError>),
 }
 
 impl Shard {
@@ -45,14 +52,17 @@ impl Shard {
             Query::TimestampCandidates(from, time, reply) => {
                 self.answer(reply, async move { log.timestamp_candidates(from, time).await });
             }
-            Query::WaitFor(offset, mut reply) => self.context.runtime.spawn(Box::pin(async move {
-                // Leave no waiter behind if the caller drops its future.
-                let answer = match select(pin!(log.wait_for(offset)), pin!(reply.closed())).await {
-                    Either::Left((answer, _)) => answer,
-                    Either::Right(_) => return,
-                };
-                drop(reply.send(answer));
-            })),
+            Query::WaitFor(offset, isolation, mut reply) => {
+                self.context.runtime.spawn(Box::pin(async move {
+                    let readable = pin!(log.wait_for(offset, isolation));
+                    // Leave no waiter behind if the caller drops its future.
+                    let answer = match select(readable, pin!(reply.closed())).await {
+                        Either::Left((answer, _)) => answer,
+                        Either::Right(_) => return,
+                    };
+                    drop(reply.send(answer));
+                }));
+            }
             Query::EpochEnd(epoch, reply) => drop(reply.send(log.epoch_end(epoch))),
             Query::Bounds(freshness, reply) => {
                 self.answer(reply, async move { log.bounds(freshness).await });
@@ -62,6 +72,14 @@ impl Shard {
             Query::UsableSpace(reply) => {
                 self.answer(reply, async move { log.stored.usable_space().await })
             }
+            Query::Ticket(reply) => {
+                self.answer(reply, async move { Participant(log).ticket().await });
+            }
+            Query::TakesData(terms, producer, reply) => {
+                drop(reply.send(Ok(Participant(log).takes_data(terms, producer))));
+            }
+            Query::DueAbortList(reply) => drop(reply.send(Participant(log).take_list())),
+            Query::OpenTransactions(reply) => drop(reply.send(Participant(log).open())),
         }
     }
 }

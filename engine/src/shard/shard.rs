@@ -38,8 +38,8 @@ use super::request::{Change, Reply, Request};
 use super::watchdog::Watchdog;
 use crate::partition::connections::Connections;
 use crate::partition::{
-    AppendError, Compactor, GateState, GrantError, LogContext, PartitionLog, SelfElectError,
-    SharedStatus,
+    AppendError, Compactor, GateState, GrantError, LogContext, PartitionLog, Replayer,
+    SelfElectError, SharedStatus,
 };
 use crate::replica::environment::ShardEnvironment;
 
@@ -209,6 +209,9 @@ impl Shard {
         opened.replica_lists = replica_lists(&store.env.disk, &store.env.directory).await?;
         store.open_packs().await?;
         store.end_opening(shard.setup.file_budget);
+        let logs = shard.logs().into_iter().filter(|log| log.has_transactions());
+        let replay = async |log| Replayer(&log).run_at_open().await;
+        stream::iter(logs).for_each_concurrent(shard.setup.opened_at_once, replay).await;
         Ok((shard, opened))
     }
 

@@ -38,6 +38,12 @@ pub enum ChangeError {
         /// The lowest offset allowed.
         horizon: Offset,
     },
+    /// The truncation would drop a part of a transaction, whose other parts would stay.
+    #[error("the log has transactions up to offset {end}, and cannot be truncated below it")]
+    HasTransactions {
+        /// The lowest offset that the log can be truncated to.
+        end: Offset,
+    },
     /// The change needs a log without records. Trim it to `log_end` first.
     #[error("the log has records, from offset {log_start} to {log_end}")]
     NotEmpty {

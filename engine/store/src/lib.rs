@@ -55,7 +55,7 @@ pub use listener::{Demand, LogListener, LogSummary, StoreEvent};
 pub use log::change::{Change, Drained, Truncation};
 pub use log::lifecycle::{Activity, Ended, NoSpace};
 pub use log::pause::Paused;
-pub use log::read::disk_read::{StoredRead, segment_read_error};
+pub use log::read::disk_read::{ReadBound, StoredRead, segment_read_error};
 pub use log::read::map::MapSource;
 pub use log::read::pack_scan::{PackScan, ScanEvent, ScannedRun};
 pub use log::recovery_report::{LostRecords, Recovery, SetAside, SetAsideReason};

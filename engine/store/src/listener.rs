@@ -4,6 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use palisade_engine_format::id::{Epoch, Offset};
+use palisade_engine_format::transaction::Spans;
 use palisade_engine_format::{
     Descriptor, EpochStart, LogPoint, ProducerEntry, SuspectFlags, Watermarks,
 };
@@ -18,6 +19,11 @@ use crate::log::lifecycle::NoSpace;
 pub trait LogListener {
     /// Returns what the log's callers are waiting for. It must not call the store.
     fn demand(&self) -> Demand;
+
+    /// Returns the end of the committed records that no open transaction holds back.
+    fn stable_offset(&self) -> Offset {
+        self.demand().committed
+    }
 
     /// Returns the log's half of a checkpoint, as it will be after `promise`. The store asks while
     /// it holds the checkpoint lock.
@@ -57,6 +63,8 @@ pub struct LogSummary {
     pub suspect_flags: SuspectFlags,
     pub epochs: Vec<EpochStart>,
     pub producers: Vec<ProducerEntry>,
+    /// The store only keeps them. They may end before or after the log.
+    pub transactions: Option<Box<Spans>>,
 }
 
 /// What the store reports to a log.

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use crate::encoding::push_skip;
 use crate::id::Offset;
+use crate::transaction::{self, Role};
 use crate::{
     BATCH_HEADER_BYTES, BatchError, BatchHeader, BatchKind, BatchStamp, Compression, Encoding,
     Producer, RECORDS_PER_BATCH_MAX, RecordBatch, RecordLayout, StoredBatch, WallTime,
@@ -100,10 +101,36 @@ pub fn opaque_batch(batch: &StoredBatch, payload: Bytes) -> Result<StoredBatch, 
     Ok(build(checked.encoding(), checked.payload(), batch.records(), &batch.header().stamp))
 }
 
+/// Returns a batch of data as if it had been appended outside a transaction, and any other batch
+/// with a role as a gap.
+#[must_use]
+pub fn without_role(batch: &StoredBatch) -> StoredBatch {
+    match batch.role() {
+        None => batch.clone(),
+        Some(Role::Data(_)) => {
+            let header = batch.header();
+            let bytes = batch.bytes().to_vec();
+            seal(bytes, batch.encoding(), header.records, header.payload_crc, &header.stamp)
+        }
+        Some(_) => Gap::replacing(batch, false).to_batch(),
+    }
+}
+
 fn build(encoding: Encoding, payload: &[u8], records: u32, stamp: &BatchStamp) -> StoredBatch {
-    let mut bytes = [&[0; BATCH_HEADER_BYTES], payload].concat();
-    let crc = crc32fast::hash(payload);
-    BatchHeader::write_encoded(&mut bytes, (BatchKind::Records, encoding), records, crc, stamp);
+    let bytes = [&[0; BATCH_HEADER_BYTES], payload].concat();
+    seal(bytes, encoding, records, crc32fast::hash(payload), stamp)
+}
+
+/// Writes the header of a batch without a role.
+fn seal(
+    mut bytes: Vec<u8>,
+    encoding: Encoding,
+    records: u32,
+    payload_crc: u32,
+    stamp: &BatchStamp,
+) -> StoredBatch {
+    let content = (BatchKind::Records, encoding, transaction::NONE);
+    BatchHeader::write_encoded(&mut bytes, content, records, payload_crc, stamp);
     let header = BatchHeader::decode_own(&bytes).expect("the fields come from a valid batch");
     StoredBatch::from_checked(bytes.into(), header)
 }

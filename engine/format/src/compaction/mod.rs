@@ -5,7 +5,7 @@ mod marks;
 mod settings;
 mod state;
 
-pub use batches::{Gap, opaque_batch, sparse_batch};
+pub use batches::{Gap, opaque_batch, sparse_batch, without_role};
 pub use marks::Marks;
 pub use settings::Compaction;
 pub use state::CompactionState;

@@ -9,6 +9,8 @@ use palisade_engine_format::id::{Epoch, Offset};
 use palisade_engine_io::disk::DiskError;
 use palisade_engine_protocol::SequenceError;
 
+use crate::partition::transactions::REPLAY_RETRY_AFTER;
+
 /// The acknowledgement of an append: where the batch is in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Appended {
@@ -46,7 +48,8 @@ pub enum AppendError {
         epoch: Epoch,
     },
     /// This node was elected owner, but its epoch starts only once an ack quorum has the epoch's
-    /// marker. Retry after `retry_after`.
+    /// marker. Or the batch belongs to a transaction, and the partition is still recovering its
+    /// transactions. Retry after `retry_after`.
     #[error("this node's epoch is still starting; try again in {retry_after:?}")]
     NotReady {
         /// How long to wait before the next attempt.
@@ -139,6 +142,22 @@ pub enum AppendError {
         /// All batches of evicted producers are below this offset.
         below: Offset,
     },
+    /// The batch's transaction has ended in this partition, or its
+    /// [ticket](crate::transactions::Ticket) is too old to tell. Ask the coordinator again, with a
+    /// new ticket.
+    #[error("the transaction has ended, or its ticket for this partition is no longer valid")]
+    TransactionEnded,
+    /// A batch of a transaction has no producer id, or a sequence number of more than 32 bits.
+    #[error("a batch of a transaction needs a producer id, and a sequence number below 2^32")]
+    NoTransactionalProducer,
+    /// The coordinator has not [allowed](crate::cluster::Gate::allow_transactions) transactions,
+    /// because some replica may run a release without them.
+    #[error("transactions are not allowed on this node yet")]
+    TransactionsOff,
+    /// The partition holds a queue, consumer groups or keyed state, and takes no part in
+    /// transactions as a log.
+    #[error("the partition holds a queue or other state, and cannot take a transaction's records")]
+    HoldsState,
     /// The partition has used up its 2^64 offsets.
     #[error("no offsets are left after {log_end}")]
     OffsetsExhausted {
@@ -221,6 +240,9 @@ impl From<SequenceError> for AppendError {
                 Self::OffsetMismatch { expected, log_end }
             }
             SequenceError::OffsetsExhausted { log_end } => Self::OffsetsExhausted { log_end },
+            SequenceError::NoTransactionalProducer => Self::NoTransactionalProducer,
+            SequenceError::TransactionEnded => Self::TransactionEnded,
+            SequenceError::Replaying => Self::NotReady { retry_after: REPLAY_RETRY_AFTER },
         }
     }
 }

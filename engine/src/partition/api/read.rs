@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use palisade_engine_format::id::{Epoch, Offset};
+use palisade_engine_format::transaction::Aborts;
 use palisade_engine_format::{StoredBatch, Watermarks};
-use palisade_engine_store::{PayloadCheck, StoredRead};
+use palisade_engine_store::{PayloadCheck, ReadBound, StoredRead};
 
 /// What a read does when it starts at the high watermark, where there are no committed records yet.
 /// A read that waits may also start at a record that is appended but not committed yet.
@@ -76,6 +77,29 @@ pub enum Freshness {
     Latest,
 }
 
+/// What a read shows of [transactions](crate::transactions); see
+/// [`Partition::with_isolation`](crate::Partition::with_isolation).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Isolation {
+    /// The read ends at the [stable offset](crate::Partition::stable_offset), and returns the
+    /// batches of aborted transactions as gaps. This is the default, and Kafka's `read_committed`.
+    #[default]
+    Stable,
+    /// The read also returns the records of open and aborted transactions, like Kafka's
+    /// `read_uncommitted`.
+    Raw,
+}
+
+impl Isolation {
+    pub(crate) fn bound(self) -> ReadBound {
+        match self {
+            Isolation::Stable => ReadBound::Stable,
+            Isolation::Raw => ReadBound::Committed,
+        }
+    }
+}
+
 impl Read {
     /// Returns a read of about 1 MiB from the offset `from`, which does not wait.
     #[must_use]
@@ -94,12 +118,19 @@ pub(crate) struct ReadMode {
     pub(crate) waits_for_room: bool,
     /// The epoch in which this node must own the partition.
     pub(crate) fence: Option<Epoch>,
+    pub(crate) isolation: Isolation,
 }
 
 impl ReadMode {
     /// A read whose caller verifies the payloads.
-    pub(crate) const ORDINARY: ReadMode =
-        ReadMode { payloads: PayloadCheck::Later, waits_for_room: false, fence: None };
+    pub(crate) const ORDINARY: ReadMode = ReadMode {
+        payloads: PayloadCheck::Later,
+        waits_for_room: false,
+        fence: None,
+        isolation: Isolation::Stable,
+    };
+
+    pub(crate) const RAW: ReadMode = ReadMode { isolation: Isolation::Raw, ..ReadMode::ORDINARY };
 }
 
 /// Where an epoch ends in a log; see [`Partition::epoch_end`](crate::Partition::epoch_end).
@@ -123,7 +154,8 @@ pub struct ReadAnswer {
     pub batches: Vec<StoredBatch>,
     /// The offset for the next read.
     pub next_offset: Offset,
-    /// The partition's watermarks when the read completed.
+    /// The partition's watermarks when the read completed. If an open transaction held the read
+    /// back, `committed` is where the read had to end.
     pub watermarks: Watermarks,
 }
 
@@ -132,23 +164,28 @@ pub struct ReadAnswer {
 pub(crate) struct UncheckedAnswer {
     pub(crate) read: StoredRead,
     pub(crate) watermarks: Watermarks,
+    /// The transactions to hide. `None` in a log that has never had one.
+    pub(crate) aborts: Option<Aborts>,
 }
 
 impl UncheckedAnswer {
     /// Decodes the batches, and verifies no payload.
     pub(crate) fn decode(self) -> ReadAnswer {
         let StoredRead { runs, next_offset, .. } = self.read;
-        ReadAnswer { batches: runs.decode(), next_offset, watermarks: self.watermarks }
+        let mut batches = runs.decode();
+        self.aborts.inspect(|aborts| aborts.hide(&mut batches));
+        ReadAnswer { batches, next_offset, watermarks: self.watermarks }
     }
 
     /// Verifies the payloads, and keeps the batches before the first corrupt one. Returns `None` if
     /// the first batch is corrupt.
     pub(crate) fn check(self) -> Option<ReadAnswer> {
         let StoredRead { runs, next_offset, unchecked } = self.read;
-        let (batches, damaged) = runs.decode_intact(unchecked);
+        let (mut batches, damaged) = runs.decode_intact(unchecked);
         if damaged.is_some() && batches.is_empty() {
             return None;
         }
+        self.aborts.inspect(|aborts| aborts.hide(&mut batches));
         let next_offset = damaged.unwrap_or(next_offset);
         Some(ReadAnswer { batches, next_offset, watermarks: self.watermarks })
     }

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-use palisade_engine_format::id::{Epoch, NodeId};
+use palisade_engine_format::id::{Epoch, NodeId, Offset};
 use palisade_engine_format::watermarks::SharedWatermarks;
 use palisade_engine_io::disk::DiskError;
 use palisade_engine_protocol::ReplicaLag;
@@ -43,6 +43,9 @@ pub(crate) struct SharedStatus {
     /// The highest revoked epoch, even if the shard has not processed the revocation yet.
     revoked: AtomicU64,
     pub(crate) truncation_watches: TruncationWatches,
+    /// One more than the first offset of an open transaction, or 0 if there is none.
+    first_unstable: AtomicU64,
+    has_transactions: AtomicBool,
     promised: AtomicU64,
     owned: AtomicU64,
     /// The owned epoch, once it is ready for appends.
@@ -84,6 +87,28 @@ impl SharedStatus {
             self.has_had_fault.store(true, Ordering::Release);
         }
         flag.store(is_set, Ordering::Release);
+    }
+
+    /// Records that the log's durable row has a transaction table.
+    pub(crate) fn set_has_transactions(&self) {
+        self.has_transactions.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn has_transactions(&self) -> bool {
+        self.has_transactions.load(Ordering::Acquire)
+    }
+
+    /// Call this before the watermarks that it belongs to are published.
+    pub(crate) fn set_first_unstable(&self, first: Option<Offset>) {
+        let stored = first.map_or(0, |first| first.0.saturating_add(1));
+        self.first_unstable.store(stored, Ordering::Release);
+    }
+
+    /// The end of the committed records that no open transaction holds back.
+    pub(crate) fn stable(&self) -> Offset {
+        let watermarks = self.watermarks.load();
+        let first_unstable = Offset(self.first_unstable.load(Ordering::Acquire).wrapping_sub(1));
+        first_unstable.clamp(watermarks.log_start, watermarks.committed)
     }
 
     /// Publishes the promised and owned epochs. Returns whether this ends the node's ownership.

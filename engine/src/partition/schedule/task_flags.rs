@@ -21,11 +21,13 @@ pub(crate) enum Task {
     AdmitBeforeClose,
     /// Start a follower's log again, once it may get file descriptors.
     Restart,
+    /// Replay the batches that the transaction table lacks.
+    Replay,
 }
 
 /// The tasks that one partition has scheduled.
 #[derive(Debug, Default)]
-pub(crate) struct TaskFlags(Cell<u8>);
+pub(crate) struct TaskFlags(Cell<u16>);
 
 impl TaskFlags {
     /// Marks a task as scheduled. Returns `false` if it is scheduled already.

@@ -240,6 +240,7 @@ mod tests {
                     sequences: Default::default(),
                     append_time_max: AppendTerms::NOW,
                     epoch: Epoch::NONE,
+                    transaction: None,
                 },
                 reply: AppendReply::new(reply),
             },

@@ -72,16 +72,17 @@ impl StoredLog {
         Box::pin(async move {
             let promise = intent.promise.clone();
             let compaction = intent.compaction.clone().or_else(|| self.compaction.borrow().clone());
-            let summary = match self.summary(promise.clone()) {
+            let mut summary = match self.summary(promise.clone()) {
                 // A background task can outlive a log that was deleted or reopened.
                 Err(_) if writer.is_retired() => return Ok(()),
                 summary => summary?,
             };
+            let transactions = summary.transactions.take();
             let checkpoint = self.snapshot(summary, writer.next_sequence(), intent);
             self.files.begin_checkpoint();
             let was_unsaved = self.files.take_unsaved();
-            let tail =
-                RowTail { compaction: compaction.clone(), spans: self.timestamps.borrow().spans() };
+            let spans = self.timestamps.borrow().spans();
+            let tail = RowTail { transactions, compaction: compaction.clone(), spans };
             let written = writer.write_with_tail(&self.store, &checkpoint, tail).await;
             if written.is_err() && was_unsaved {
                 self.files.mark_unsaved();

@@ -137,7 +137,7 @@ impl StoredLog {
         epochs.extend(history.entries());
         let end = LogPoint::new(epochs.last().map_or(Epoch::NONE, |last| last.epoch), next_offset);
         let segments = SegmentSet::new(closed, quarantined, active.as_ref(), next);
-        let RowTail { compaction, spans } = store.packs.table.state().row_tail(&id);
+        let RowTail { transactions, compaction, spans } = store.packs.table.state().row_tail(&id);
         let stored = Rc::new(StoredLog {
             store,
             listener: OnceCell::new(),
@@ -169,6 +169,7 @@ impl StoredLog {
             suspect_flags: checkpoint.doubt,
             epochs,
             producers: checkpoint.producers,
+            transactions,
         };
         OpenedLog { id, stored, summary, last_time: last_time.unwrap_or(WallTime::UNKNOWN) }
     }

@@ -9,8 +9,8 @@ use palisade_engine_format::{
     WallTime, Watermarks,
 };
 use palisade_engine_store::{
-    Activity, AppendBatch, Demand, LogListener, LogSummary, OpenedLog, PayloadCheck, StartCause,
-    StoreEvent, StoredLog, Truncation,
+    Activity, AppendBatch, Demand, LogListener, LogSummary, OpenedLog, PayloadCheck, ReadBound,
+    StartCause, StoreEvent, StoredLog, Truncation,
 };
 
 pub(crate) struct Log {
@@ -148,7 +148,10 @@ impl Log {
         let mut from = self.watermarks().log_start;
         let mut records = Vec::new();
         while from < self.watermarks().committed {
-            let read = self.stored.read_from_disk(from, 1 << 20, PayloadCheck::Now).await;
+            let read = self
+                .stored
+                .read_from_disk(from, 1 << 20, PayloadCheck::Now, ReadBound::Committed)
+                .await;
             let read = read.expect("the log is readable");
             assert!(read.next_offset > from, "a read at {from} finds nothing");
             records.extend(read.runs.decode().iter().flatten().map(|(_, record)| record.to_vec()));

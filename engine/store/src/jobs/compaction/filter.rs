@@ -1,9 +1,13 @@
 //! Decides what remains of each batch in a pass. No I/O.
+//!
+//! The data of a transaction becomes a gap or loses its role. The end batch is then a tombstone:
+//! it stays until every replica has done the same.
 
 use std::collections::HashSet;
 
-use palisade_engine_format::compaction::Gap;
+use palisade_engine_format::compaction::{Gap, without_role};
 use palisade_engine_format::id::Offset;
+use palisade_engine_format::transaction::{Aborts, Role};
 use palisade_engine_format::{ProducerEntry, StoredBatch};
 
 use super::CompactionError;
@@ -26,6 +30,7 @@ pub(super) struct Filter {
     pub(super) purged: Offset,
     /// See [`listed_batches`].
     pub(super) listed: HashSet<Offset>,
+    pub(super) aborts: Aborts,
     /// The first tombstone that has stayed, or else `end`.
     pub(super) first_tombstone: Offset,
 }
@@ -42,10 +47,12 @@ impl Filter {
         self.gaps.starting_at(offset).filter(|it| self.map.are_replaced(it.offsets()))
     }
 
-    /// Returns whether the filter removes no record of these batches.
+    /// Returns whether the filter changes none of these batches.
     pub(super) fn keeps_all(&mut self, batches: &[StoredBatch]) -> Result<bool, CompactionError> {
         for batch in batches {
-            if batch.base_offset() < self.end && self.records_to_keep(batch)?.contains(&false) {
+            if batch.base_offset() < self.end
+                && (is_data(batch) || self.records_to_keep(batch)?.contains(&false))
+            {
                 return Ok(false);
             }
         }
@@ -69,12 +76,23 @@ impl Filter {
         Ok(match (keep.contains(&true), keep.contains(&false)) {
             (false, _) => Filtered::Gap(Gap::replacing(batch, self.listed.contains(&base))),
             (true, true) => Filtered::Batch(self.formats.retain(batch, &keep)?),
+            (true, false) if is_data(batch) => Filtered::Batch(without_role(batch)),
             (true, false) => Filtered::Batch(batch.copied()),
         })
     }
 
-    /// Decides for each record whether it stays.
+    /// Decides for each record whether it stays. An end batch or an abort list counts as one.
     fn records_to_keep(&mut self, batch: &StoredBatch) -> Result<Vec<bool>, CompactionError> {
+        if self.aborts.contain(batch) {
+            return Ok(vec![false]);
+        }
+        if matches!(batch.role(), Some(Role::End { .. } | Role::List { .. })) {
+            let stays = batch.base_offset() >= self.purged;
+            if stays {
+                self.first_tombstone = self.first_tombstone.min(batch.base_offset());
+            }
+            return Ok(vec![stays]);
+        }
         let mut keep = Vec::new();
         self.formats.keys(batch, |record| {
             let offset = Offset(batch.base_offset().0 + u64::from(record.offset_delta));
@@ -88,4 +106,8 @@ impl Filter {
         })?;
         Ok(keep)
     }
+}
+
+fn is_data(batch: &StoredBatch) -> bool {
+    matches!(batch.role(), Some(Role::Data(_)))
 }

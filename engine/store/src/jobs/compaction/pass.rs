@@ -11,6 +11,7 @@ use std::sync::Arc;
 use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::compaction::CompactionState;
 use palisade_engine_format::id::{Offset, SegmentId};
+use palisade_engine_format::transaction::Aborts;
 use palisade_engine_format::{ClosedSegment, ProducerEntry, StoredBatch};
 use palisade_engine_io::disk::Disk;
 
@@ -35,6 +36,8 @@ pub struct Pass {
     pub loss_generation: u64,
     /// The producer table at `committed`.
     pub producers: Vec<ProducerEntry>,
+    /// The aborted transactions below `end`. All others below it are committed.
+    pub aborts: Aborts,
     pub opaque_format: Option<Arc<dyn OpaqueFormat>>,
 }
 
@@ -76,8 +79,8 @@ impl Cleaner<'_> {
         }
         let formats = Formats(pass.opaque_format);
         let listed = listed_batches(&pass.producers);
-        let mapper =
-            Mapper::new(formats, listed, log.store.env.new_hash_key(), pass.end.max(cleaned));
+        let hash_key = log.store.env.new_hash_key();
+        let mapper = Mapper::new(formats, listed, pass.aborts, hash_key, pass.end.max(cleaned));
         let filter = self.map_keys(mapper, cleaned).await?.into_filter(state.marks.purged);
         self.save(|it| {
             it.marks.horizon = it.marks.horizon.max(pass.committed);

@@ -69,8 +69,10 @@ pub(crate) enum Blocking {
 
 /// The watermark that bounds a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ReadBound {
-    /// Up to the high watermark, for clients.
+pub enum ReadBound {
+    /// Up to the first record of an open transaction.
+    Stable,
+    /// Up to the high watermark.
     Committed,
     /// Up to the durable end, for other replicas.
     Durable,
@@ -151,13 +153,13 @@ impl StoredLog {
         from: Offset,
         bytes_max: usize,
         payloads: PayloadCheck,
+        reach: ReadBound,
     ) -> LocalBoxFuture<'_, Result<StoredRead, ReadError>> {
         Box::pin(async move {
             let mut runs = BatchRuns::default();
             let mut unchecked = 0;
             let truncations = self.offsets.truncations();
             let blocking = Blocking::MayWait;
-            let reach = ReadBound::Committed;
             let mut step = ReadStep { from, bytes_max, payloads, blocking, reach, truncations };
             loop {
                 if self.has_raced(&step) {
@@ -225,6 +227,7 @@ impl StoredLog {
 
     pub(crate) fn readable_end(&self, bound: ReadBound) -> Offset {
         match bound {
+            ReadBound::Stable => self.listener().map_or(Offset::ZERO, |it| it.stable_offset()),
             ReadBound::Committed => self.demand().committed,
             ReadBound::Durable => self.offsets.durable().end,
         }

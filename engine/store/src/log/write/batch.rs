@@ -83,6 +83,13 @@ impl AppendBatch {
         }
     }
 
+    pub fn summary_mut(&mut self) -> &mut PayloadSummary {
+        match self {
+            AppendBatch::CallerOwned(batch) => batch.summary_mut(),
+            AppendBatch::Reserved(batch) => &mut batch.summary,
+        }
+    }
+
     #[inline]
     pub fn records(&self) -> u32 {
         self.summary().records

@@ -1,4 +1,4 @@
-//! The task that serves a table: it runs transactions in order, and commits them in groups.
+//! The task that serves a table: it runs jobs in order, and commits them in groups.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -28,33 +28,41 @@ pub const STATE_BYTES_MAX: usize = 64 << 20;
 const GROUPS_BYTES_MAX: usize = 6 * STATE_BYTES_MAX;
 /// A snapshot is due once the changes exceed both this size and that of the table.
 const SNAPSHOT_AFTER_BYTES_MIN: usize = 512 << 10;
-/// The most transactions between two writes.
-const GROUP_TRANSACTIONS_MAX: usize = 256;
+/// The most jobs between two writes.
+const GROUP_JOBS_MAX: usize = 256;
 
-type Job = Box<dyn FnOnce(&mut Transaction) + Send>;
+type Job = Box<dyn FnOnce(&mut TableTask) + Send>;
 
 /// A handle to the task of a table.
 #[derive(Clone)]
-pub(crate) struct Transactions(TaskHandle<Job>);
+pub(crate) struct TableHandle(TaskHandle<Job>);
 
-impl Transactions {
+impl TableHandle {
     pub(crate) async fn open(partition: &Partition, purpose: Purpose) -> Result<Self, StateError> {
-        TaskHandle::start::<Transaction>(partition, purpose).await.map(Transactions)
+        TaskHandle::start::<TableTask>(partition, purpose).await.map(TableHandle)
     }
 
     /// Runs `work` on the shard. Its result is returned once all that it has read and written is
     /// committed.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&mut Transaction) -> T + Send + 'static,
+        work: impl FnOnce(&mut TableTask) -> T + Send + 'static,
     ) -> Result<T, StateError> {
         let job = |reply: Reply<T>| -> Job {
-            Box::new(|transaction| {
-                let answer = work(transaction);
-                transaction.log.reply(reply, answer);
+            Box::new(|task| {
+                let answer = work(task);
+                task.log.reply(reply, answer);
             })
         };
         self.0.call(job).await
+    }
+
+    /// Like [`run`](Self::run), but returns before `work` has run. Its changes may be lost.
+    pub(crate) async fn post(
+        &self,
+        work: impl FnOnce(&mut TableTask) + Send + 'static,
+    ) -> Result<(), StateError> {
+        self.0.post(Box::new(work)).await
     }
 
     /// Like [`run`](Self::run), for `work` that writes nothing. It succeeds on a full disk too.
@@ -84,25 +92,25 @@ impl Transactions {
     }
 }
 
-impl std::fmt::Debug for Transactions {
+impl std::fmt::Debug for TableHandle {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Transactions").field("is_closed", &self.0.is_closed()).finish()
+        f.debug_struct("TableHandle").field("is_closed", &self.0.is_closed()).finish()
     }
 }
 
 /// Exclusive access to a table and its log.
-pub(crate) struct Transaction {
+pub(crate) struct TableTask {
     table: Table,
     bytes_max: usize,
     log: StateLog,
     /// The keys of the uncommitted changes and their previous values, the oldest first.
     undo: VecDeque<(Box<[u8]>, Option<Bytes>)>,
-    /// Whether the disk has refused the last write. Each transaction then runs alone, so that a
+    /// Whether the disk has refused the last write. Each job then runs alone, so that a
     /// refusal fails no read.
     is_disk_full: bool,
 }
 
-impl Transaction {
+impl TableTask {
     pub(crate) fn table(&self) -> &Table {
         &self.table
     }
@@ -175,7 +183,7 @@ fn check_size(what: &'static str, bytes: usize, bytes_max: usize) -> Result<(), 
     if bytes <= bytes_max { Ok(()) } else { Err(StateError::TooLarge { what, bytes, bytes_max }) }
 }
 
-impl StateTask for Transaction {
+impl StateTask for TableTask {
     type Options = Purpose;
     type Request = Job;
     type OpenError = StateError;
@@ -184,13 +192,13 @@ impl StateTask for Transaction {
         partition: Partition,
         runtime: Rc<dyn Runtime>,
         purpose: Purpose,
-    ) -> Result<Transaction, StateError> {
+    ) -> Result<TableTask, StateError> {
         let (log, replayed) = StateLog::open(partition, runtime, purpose).await?;
         let is_new = replayed.is_none();
         let table = replayed.map(|replayed| replayed.table).unwrap_or_default();
         let bytes_max = if purpose == Purpose::Groups { GROUPS_BYTES_MAX } else { STATE_BYTES_MAX };
         let mut opened =
-            Transaction { table, bytes_max, log, undo: VecDeque::new(), is_disk_full: false };
+            TableTask { table, bytes_max, log, undo: VecDeque::new(), is_disk_full: false };
         if is_new {
             opened.snapshot().await?
         } else {
@@ -209,7 +217,7 @@ impl StateTask for Transaction {
             };
             let Some(first) = first else { return self.log.flush().await };
             let queued = std::iter::from_fn(|| inbox.try_next());
-            for job in std::iter::once(first).chain(queued).take(GROUP_TRANSACTIONS_MAX) {
+            for job in std::iter::once(first).chain(queued).take(GROUP_JOBS_MAX) {
                 job(&mut self);
                 if self.is_disk_full || self.log.unwritten_bytes() >= BODY_BYTES_FULL {
                     break;

@@ -1,0 +1,222 @@
+//! The coordinator of the transactional ids in one partition's keyed state, for a standalone engine
+//! or a node of a cluster. It has no stable API.
+//!
+//! Each answer is sent only after the state that it reports is committed, and the owner confirmed.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use palisade_engine_format::transaction::{Decision, TransactionId};
+use tokio::sync::{mpsc, oneshot};
+
+use super::finisher::{Command, Finished, Finisher};
+use super::ledger::{self, Ledger, TransactionStatus};
+use super::participants::Participant;
+pub use super::participants::Participants;
+pub use super::record::{Joining, Outcome, Renewal};
+use super::record::{Moment, Phase, Record, Session};
+use super::{ID_BYTES_MAX, TIMEOUT_MAX, TransactionError};
+use crate::handles::Partition;
+use crate::keyed::StateError;
+use crate::keyed::entry::Purpose;
+use crate::keyed::table::Table;
+use crate::keyed::table_task::{TableHandle, TableTask};
+use crate::partition::Freshness;
+
+/// A handle to a coordinator, which runs until it is closed or its last handle is dropped.
+#[derive(Clone, Debug)]
+pub struct Coordinator {
+    pub(super) table: TableHandle,
+    pub(super) log: Partition,
+    /// It has one command for each request in flight.
+    pub(super) finisher: mpsc::UnboundedSender<Command>,
+}
+
+/// Who makes a request.
+#[derive(Clone, Debug)]
+pub struct Requester {
+    /// The transactional id.
+    pub name: String,
+    /// `None` may use any id, and starts a new one for no user.
+    pub user: Option<String>,
+}
+
+/// Lets the caller wait until a decision has reached all participants.
+#[derive(Debug)]
+pub struct Delivery(Option<oneshot::Receiver<Finished>>);
+
+impl Delivery {
+    /// Waits for the next attempt.
+    pub async fn wait(self) -> Result<(), TransactionError> {
+        match self.0 {
+            Some(finished) => finished.await.unwrap_or(Err(StateError::Closed.into())),
+            None => Ok(()),
+        }
+    }
+
+    /// Like [`wait`](Self::wait), for a caller that is about to begin the next transaction.
+    pub async fn wait_for_previous(self) -> Result<(), TransactionError> {
+        self.wait().await.map_err(|error| match error {
+            TransactionError::Unfinished { partition, cause, .. } => {
+                TransactionError::PreviousUnfinished { partition, cause }
+            }
+            error => error,
+        })
+    }
+}
+
+/// The result of a rule: its answer, and the changes beside those of the record.
+type Ruled<T> = Result<(T, Vec<(Vec<u8>, Option<Vec<u8>>)>), TransactionError>;
+
+impl Coordinator {
+    /// Loads the state, and goes on with the transactions that it has.
+    pub async fn open(
+        log: Partition,
+        participants: Arc<dyn Participants>,
+    ) -> Result<Coordinator, StateError> {
+        let table = TableHandle::open(&log, Purpose::Transactions).await?;
+        let (finisher, commands) = mpsc::unbounded_channel();
+        let coordinator = Coordinator { table, log, finisher };
+        let finisher = Finisher::new(&coordinator, participants);
+        coordinator.log.spawn(move |runtime| finisher.run(runtime, commands)).await;
+        Ok(coordinator)
+    }
+
+    /// Fences the id's previous producer, and ends its transaction. See `Record::restart` for `own`.
+    pub async fn start_producer(
+        &self,
+        requester: Requester,
+        timeout: Duration,
+        own: Option<Session>,
+    ) -> Result<(Session, Delivery), TransactionError> {
+        if !(1..=ID_BYTES_MAX).contains(&requester.name.len()) {
+            return Err(TransactionError::BadId);
+        }
+        if !(Duration::from_millis(1)..=TIMEOUT_MAX).contains(&timeout) {
+            return Err(TransactionError::BadTimeout);
+        }
+        let user = requester.user.clone().unwrap_or_default();
+        self.change(requester, move |record, _, moment| {
+            let record = match record {
+                Some(record) => record.restart(own, timeout, moment).map(|()| record)?,
+                none => none.insert(Record::new(user, timeout, moment)),
+            };
+            Ok((record.session, Vec::new()))
+        })
+        .await
+    }
+
+    /// Confirms that the session's transaction is undecided and has these participants, and returns
+    /// it. The request first waits for the end of the previous transaction.
+    pub async fn join(
+        &self,
+        requester: Requester,
+        session: Session,
+        participants: Vec<Participant>,
+        joining: Joining,
+    ) -> Result<TransactionId, TransactionError> {
+        let participants = Arc::new(participants);
+        loop {
+            let participants = participants.clone();
+            let joined = self.change(requester.clone(), move |record, ledger, moment| {
+                let record = record.as_mut().ok_or(TransactionError::Fenced)?;
+                if matches!(record.phase, Phase::Ending(_))
+                    && (session, joining) == (record.session, Joining::Begin)
+                {
+                    return Ok((None, Vec::new()));
+                }
+                record.join(session, joining, moment.now)?;
+                let added = ledger.adding(record.transaction, &participants)?;
+                if joining == Joining::Verify && !added.is_empty() {
+                    return Err(TransactionError::NotOpen);
+                }
+                Ok((Some(record.transaction), added))
+            });
+            match joined.await? {
+                (Some(id), _) => return Ok(id),
+                (None, previous) => previous.wait_for_previous().await?,
+            }
+        }
+    }
+
+    /// Decides the session's transaction. After [`TransactionError::State`], the decision may have
+    /// been stored.
+    pub async fn end(
+        &self,
+        requester: Requester,
+        session: Session,
+        decision: Decision,
+        renewal: Renewal,
+    ) -> Result<(Outcome, Delivery), TransactionError> {
+        self.change(requester, move |record, _, moment| {
+            let record = record.as_mut().ok_or(TransactionError::Fenced)?;
+            Ok((record.decide(session, decision, renewal, moment)?, Vec::new()))
+        })
+        .await
+    }
+
+    pub async fn describe(&self, name: String) -> Result<Option<TransactionStatus>, StateError> {
+        self.table.read(Freshness::Latest, move |table| Ledger(table).status(&name)).await?
+    }
+
+    /// Returns a page of the ids after `after`: all of them, or those with an unfinished
+    /// transaction.
+    pub async fn list(
+        &self,
+        is_all: bool,
+        after: String,
+        count_max: usize,
+    ) -> Result<Vec<TransactionStatus>, StateError> {
+        let list = move |table: &Table| {
+            let names = Ledger(table).names(is_all, &after, count_max);
+            names.iter().filter_map(|name| Ledger(table).status(name).transpose()).collect()
+        };
+        self.table.read(Freshness::Latest, list).await?
+    }
+
+    /// Waits until the state has closed, and returns the reason.
+    pub async fn closed(&self) -> StateError {
+        self.table.task().closed().await
+    }
+
+    pub async fn close(&self) {
+        self.table.task().close().await;
+    }
+
+    /// Applies a rule to an id's record, and stores the result. If the transaction is then ending,
+    /// the finisher learns that even if the caller has gone.
+    pub(super) async fn change<T: Send + 'static>(
+        &self,
+        Requester { name, user }: Requester,
+        rule: impl FnOnce(&mut Option<Record>, Ledger<'_>, Moment) -> Ruled<T> + Send + 'static,
+    ) -> Result<(T, Delivery), TransactionError> {
+        let finisher = self.finisher.clone();
+        let moment = self.moment();
+        let job = move |task: &mut TableTask| {
+            let ledger = Ledger(task.table());
+            let before = ledger.record(&name)?;
+            if before.as_ref().zip(user).is_some_and(|(record, user)| record.user != user) {
+                return Err(TransactionError::OtherUser);
+            }
+            let mut record = before.clone();
+            let (answer, mut changes) = rule(&mut record, ledger, moment)?;
+            let Some(record) = record else { return Ok((answer, Delivery(None))) };
+            changes.extend(ledger.replacing(&name, before.as_ref(), &record));
+            ledger::write(task, &changes, moment.now, moment.fresh_producer)?;
+            let finished = matches!(record.phase, Phase::Ending(_)).then(|| {
+                let (reply, finished) = oneshot::channel();
+                // Without the finisher, the reply is dropped and reads as `Closed`.
+                drop(finisher.send(Command::Finish { name, id: record.transaction, reply }));
+                finished
+            });
+            Ok((answer, Delivery(finished)))
+        };
+        self.table.run(job).await?
+    }
+
+    pub(super) fn moment(&self) -> Moment {
+        // Kafka's ids are the engine's minus one, and must be positive `i64`s.
+        let random = u64::try_from(self.log.random_u128() >> 66).expect("it has 62 bits");
+        Moment { now: self.log.clock().wall(), fresh_producer: random + 1 }
+    }
+}

@@ -1,0 +1,244 @@
+//! The coordinator's background task. It brings each decision to the participants until all have
+//! it, aborts the transactions that have exceeded their timeout, and forgets idle ids.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::LocalBoxFuture;
+use futures_util::stream::{self, FuturesUnordered, StreamExt};
+use palisade_engine_format::id::PartitionId;
+use palisade_engine_format::transaction::{Decision, TransactionId};
+use palisade_engine_io::runtime::Runtime;
+use tokio::sync::{mpsc, oneshot};
+
+use super::TransactionError;
+use super::coordinator::{Coordinator, Renewal, Requester};
+use super::ledger::{self, Ledger, TransactionStatus};
+use super::participants::Participants;
+use super::record::{Phase, Session};
+use crate::handles::Partition;
+use crate::keyed::table::Table;
+use crate::keyed::table_task::{TableHandle, TableTask};
+use crate::partition::Freshness;
+
+/// How often timeouts are checked, and failed deliveries are repeated.
+const TICK: Duration = Duration::from_millis(250);
+/// Idle ids are looked for once in this many ticks, which is an hour.
+const TICKS_PER_SWEEP: u64 = 4 * 3600;
+/// The most ends of one transaction in flight.
+const ENDS_AT_ONCE: usize = 1024;
+
+pub(super) type Finished = Result<(), TransactionError>;
+
+#[derive(Debug)]
+pub(super) enum Command {
+    /// Deliver the decision of a transaction once it is committed, and report the next attempt.
+    Finish { name: String, id: TransactionId, reply: oneshot::Sender<Finished> },
+    /// Abort a transaction that its producer has dropped, which may have been the last handle.
+    Abandon { coordinator: Coordinator, name: String, session: Session },
+}
+
+/// The progress of one decided transaction.
+#[derive(Default)]
+struct Ending {
+    waiters: Vec<oneshot::Sender<Finished>>,
+    /// The participants that have its end. `None` while an attempt is running.
+    delivered: Option<BTreeSet<PartitionId>>,
+}
+
+/// What a piece of background work reports.
+enum Done {
+    Attempt(TransactionId, BTreeSet<PartitionId>, Finished),
+    Tick,
+    Other,
+}
+
+pub(super) struct Finisher {
+    table: TableHandle,
+    log: Partition,
+    /// A strong handle would keep the coordinator running for ever.
+    commands: mpsc::WeakUnboundedSender<Command>,
+    participants: Arc<dyn Participants>,
+}
+
+impl Finisher {
+    pub(super) fn new(coordinator: &Coordinator, participants: Arc<dyn Participants>) -> Finisher {
+        Finisher {
+            table: coordinator.table.clone(),
+            log: coordinator.log.clone(),
+            commands: coordinator.finisher.downgrade(),
+            participants,
+        }
+    }
+
+    pub(super) async fn run(
+        self,
+        runtime: Rc<dyn Runtime>,
+        mut commands: mpsc::UnboundedReceiver<Command>,
+    ) {
+        let mut endings = BTreeMap::<TransactionId, Ending>::new();
+        let mut work = FuturesUnordered::new();
+        let mut ticks = 0;
+        work.push(self.tick(Box::pin(async {}), ticks));
+        loop {
+            tokio::select! {
+                biased;
+                _ = self.table.task().closed() => return,
+                Some(done) = work.next() => match done {
+                    Done::Attempt(id, delivered, finished) => {
+                        let ending = endings.remove(&id).expect("its attempt was running");
+                        for waiter in ending.waiters {
+                            drop(waiter.send(finished.clone()));
+                        }
+                        if finished.is_err() {
+                            let delivered = Some(delivered);
+                            endings.insert(id, Ending { waiters: Vec::new(), delivered });
+                        }
+                    }
+                    Done::Tick => {
+                        ticks += 1;
+                        work.push(self.tick(runtime.rest(TICK), ticks));
+                    }
+                    Done::Other => {}
+                },
+                command = commands.recv() => match command {
+                    Some(Command::Finish { name, id, reply }) => {
+                        let new = || Ending { waiters: Vec::new(), delivered: Some([].into()) };
+                        let ending = endings.entry(id).or_insert_with(new);
+                        ending.waiters.retain(|waiter| !waiter.is_closed());
+                        ending.waiters.push(reply);
+                        work.extend(ending.delivered.take().map(|it| self.attempt(name, id, it)));
+                    }
+                    Some(Command::Abandon { coordinator, name, session }) => {
+                        work.push(Box::pin(abandon(coordinator, name, session)));
+                    }
+                    None => return,
+                },
+            }
+        }
+    }
+
+    fn coordinator(&self) -> Option<Coordinator> {
+        let finisher = self.commands.upgrade()?;
+        Some(Coordinator { table: self.table.clone(), log: self.log.clone(), finisher })
+    }
+
+    fn attempt(
+        &self,
+        name: String,
+        id: TransactionId,
+        mut delivered: BTreeSet<PartitionId>,
+    ) -> LocalBoxFuture<'_, Done> {
+        Box::pin(async move {
+            let finished = self.deliver(name, id, &mut delivered).await;
+            Done::Attempt(id, delivered, finished)
+        })
+    }
+
+    /// Sends the ends that are missing, and completes the transaction if all have arrived.
+    async fn deliver(
+        &self,
+        name: String,
+        id: TransactionId,
+        delivered: &mut BTreeSet<PartitionId>,
+    ) -> Finished {
+        // The read returns once the decision is committed, after which no owner changes it.
+        let asked = name.clone();
+        let status =
+            self.table.read(Freshness::Known, move |it| Ledger(it).status(&asked)).await??;
+        let Some(TransactionStatus { phase: Phase::Ending(decision), mut participants, .. }) =
+            status.filter(|status| status.transaction == id)
+        else {
+            return Ok(());
+        };
+        participants.retain(|participant| !delivered.contains(&participant.id));
+        let end = |it| self.participants.end(it, id, decision).map(move |ended| (it, ended));
+        let mut ends = stream::iter(&participants).map(end).buffer_unordered(ENDS_AT_ONCE);
+        let mut failure = None;
+        while let Some((participant, ended)) = ends.next().await {
+            match ended {
+                Ok(()) => _ = delivered.insert(participant.id),
+                Err(cause) => _ = failure.get_or_insert_with(|| (participant.name(), cause.into())),
+            }
+        }
+        if let Some((partition, cause)) = failure {
+            return Err(TransactionError::Unfinished { decision, partition, cause });
+        }
+        // Nobody waits for this write. If it is lost, the ends are merely repeated.
+        Ok(self.table.post(move |task| complete(task, &name, id)).await?)
+    }
+
+    fn tick(&self, rest: LocalBoxFuture<'static, ()>, ticks: u64) -> LocalBoxFuture<'_, Done> {
+        Box::pin(async move {
+            rest.await;
+            let mut result = self.continue_unfinished().await;
+            if ticks.is_multiple_of(TICKS_PER_SWEEP) {
+                result = result.and(self.forget_idle().await);
+            }
+            if let Err(error) = result {
+                tracing::debug!(%error, "the transactions are checked again at the next tick");
+            }
+            Done::Tick
+        })
+    }
+
+    /// Aborts the overdue transactions, and has the decided ones delivered.
+    async fn continue_unfinished(&self) -> Finished {
+        let now = self.log.clock().wall();
+        let find_due = move |table: &Table| {
+            let mut names = Ledger(table).names(false, "", usize::MAX);
+            names.retain(|name| match Ledger(table).record(name) {
+                Ok(Some(record)) => record.phase != Phase::Open || record.is_overdue(now),
+                Ok(None) | Err(_) => true,
+            });
+            names
+        };
+        let due = self.table.read(Freshness::Known, find_due).await?;
+        let Some(coordinator) = self.coordinator() else { return Ok(()) };
+        let expire = |name| {
+            coordinator.change(Requester { name, user: None }, |record, _, moment| {
+                record.iter_mut().for_each(|record| record.expire(moment));
+                Ok(((), Vec::new()))
+            })
+        };
+        let results = stream::iter(due).map(expire).buffer_unordered(ENDS_AT_ONCE);
+        results.fold(Ok(()), async |all, result| all.and(result.map(drop))).await
+    }
+
+    async fn forget_idle(&self) -> Finished {
+        let now = self.log.clock().wall();
+        let mut next = Some(Bytes::new());
+        while let Some(after) = next {
+            next = self.table.run(move |task| ledger::forget_idle(task, &after, now)).await??;
+        }
+        Ok(())
+    }
+}
+
+async fn abandon(coordinator: Coordinator, name: String, session: Session) -> Done {
+    let requester = Requester { name, user: None };
+    let abort = async {
+        let aborted = coordinator.end(requester, session, Decision::Abort, Renewal::NewSession);
+        aborted.await?.1.wait().await
+    };
+    if let Err(error) = abort.await {
+        tracing::debug!(%error, "a dropped transaction has not ended yet");
+    }
+    Done::Other
+}
+
+fn complete(task: &mut TableTask, name: &str, id: TransactionId) {
+    let ledger = Ledger(task.table());
+    let Ok(Some(before)) = ledger.record(name) else { return };
+    let mut record = before.clone();
+    if record.transaction == id {
+        record.complete();
+    }
+    if let Err(error) = task.write(&ledger.replacing(name, Some(&before), &record)) {
+        tracing::warn!(%error, name, "cannot record that a transaction has ended");
+    }
+}
