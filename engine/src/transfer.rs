@@ -15,8 +15,8 @@ use crate::keyed::entry;
 use crate::partition::TruncationWatch;
 pub use crate::queue::unfinished::{QueueReplay, UnfinishedJobs};
 use crate::{
-    AppendOptions, Offset, Partition, RECORDS_PER_BATCH_MAX, Read, RecordBatch, StoredBatch,
-    WallTime,
+    AppendOptions, Isolation, Offset, Partition, RECORDS_PER_BATCH_MAX, Read, RecordBatch,
+    StoredBatch, WallTime,
 };
 
 /// The payload of the batches that take the offsets below the log start, until they are trimmed.
@@ -125,6 +125,7 @@ pub async fn export(
     from: Offset,
     bytes_max: usize,
 ) -> Result<Exported, ReadError> {
+    let partition = &partition.clone().with_isolation(Isolation::Stable);
     // The timeout of an open transaction ends this wait.
     if (partition.stable_offset()..partition.watermarks().committed).contains(&from) {
         partition.wait_for(from).await?;

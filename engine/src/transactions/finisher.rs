@@ -53,6 +53,10 @@ struct Ending {
 /// What a piece of background work reports.
 enum Done {
     Attempt(TransactionId, BTreeSet<PartitionId>, Finished),
+    /// An attempt has found its transaction open, because the disk has refused the decision.
+    Undecided(String, TransactionId),
+    /// The disk has refused the abort of a dropped transaction.
+    NotAbandoned(String, Session),
     Tick,
     Other,
 }
@@ -81,6 +85,7 @@ impl Finisher {
         mut commands: mpsc::UnboundedReceiver<Command>,
     ) {
         let mut endings = BTreeMap::<TransactionId, Ending>::new();
+        let mut not_abandoned = BTreeMap::new();
         let mut work = FuturesUnordered::new();
         let mut ticks = 0;
         work.push(self.tick(Box::pin(async {}), ticks));
@@ -99,7 +104,20 @@ impl Finisher {
                             endings.insert(id, Ending { waiters: Vec::new(), delivered });
                         }
                     }
+                    Done::Undecided(name, id) => {
+                        let mut ending = endings.remove(&id).expect("its attempt was running");
+                        // A later decision may have joined the attempt after its read.
+                        ending.waiters.retain(|waiter| !waiter.is_closed());
+                        if !ending.waiters.is_empty() {
+                            endings.insert(id, ending);
+                            work.push(self.attempt(name, id, BTreeSet::new()));
+                        }
+                    }
+                    Done::NotAbandoned(name, session) => _ = not_abandoned.insert(name, session),
                     Done::Tick => {
+                        for (name, session) in std::mem::take(&mut not_abandoned) {
+                            self.coordinator().inspect(|it| it.abandon(name, session));
+                        }
                         ticks += 1;
                         work.push(self.tick(runtime.rest(TICK), ticks));
                     }
@@ -134,7 +152,18 @@ impl Finisher {
         mut delivered: BTreeSet<PartitionId>,
     ) -> LocalBoxFuture<'_, Done> {
         Box::pin(async move {
-            let finished = self.deliver(name, id, &mut delivered).await;
+            // The read returns once the decision is committed, after which no owner changes it.
+            let asked = name.clone();
+            let status = self.table.read(Freshness::Known, move |it| Ledger(it).status(&asked));
+            let finished = match status.await.flatten() {
+                Ok(Some(status)) if status.transaction == id => match status.phase {
+                    Phase::Open => return Done::Undecided(name, id),
+                    Phase::Ending(decision) => self.deliver(status, decision, &mut delivered).await,
+                    Phase::Idle | Phase::Ended(_) => Ok(()),
+                },
+                Ok(_) => Ok(()),
+                Err(error) => Err(error.into()),
+            };
             Done::Attempt(id, delivered, finished)
         })
     }
@@ -142,19 +171,10 @@ impl Finisher {
     /// Sends the ends that are missing, and completes the transaction if all have arrived.
     async fn deliver(
         &self,
-        name: String,
-        id: TransactionId,
+        TransactionStatus { name, transaction: id, mut participants, .. }: TransactionStatus,
+        decision: Decision,
         delivered: &mut BTreeSet<PartitionId>,
     ) -> Finished {
-        // The read returns once the decision is committed, after which no owner changes it.
-        let asked = name.clone();
-        let status =
-            self.table.read(Freshness::Known, move |it| Ledger(it).status(&asked)).await??;
-        let Some(TransactionStatus { phase: Phase::Ending(decision), mut participants, .. }) =
-            status.filter(|status| status.transaction == id)
-        else {
-            return Ok(());
-        };
         participants.retain(|participant| !delivered.contains(&participant.id));
         let end = |it| self.participants.end(it, id, decision).map(move |ended| (it, ended));
         let mut ends = stream::iter(&participants).map(end).buffer_unordered(ENDS_AT_ONCE);
@@ -220,13 +240,17 @@ impl Finisher {
 }
 
 async fn abandon(coordinator: Coordinator, name: String, session: Session) -> Done {
-    let requester = Requester { name, user: None };
+    let requester = Requester { name: name.clone(), user: None };
     let abort = async {
         let aborted = coordinator.end(requester, session, Decision::Abort, Renewal::NewSession);
         aborted.await?.1.wait().await
     };
-    if let Err(error) = abort.await {
-        tracing::debug!(%error, "a dropped transaction has not ended yet");
+    match abort.await {
+        Err(TransactionError::State(error)) if error.is_disk_full() => {
+            return Done::NotAbandoned(name, session);
+        }
+        Err(error) => tracing::debug!(%error, "a dropped transaction has not ended yet"),
+        Ok(()) => {}
     }
     Done::Other
 }

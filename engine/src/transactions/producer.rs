@@ -9,7 +9,6 @@ use palisade_engine_format::{Producer, RecordBatch};
 use palisade_engine_protocol::{AppendOptions, Sequences};
 
 use super::coordinator::{Delivery, Joining, Outcome, Renewal, Requester};
-use super::finisher::Command;
 use super::participants::Participant;
 use super::{Session, TransactionError, Transactions};
 use crate::groups::{GroupError, Groups};
@@ -180,7 +179,7 @@ impl Transaction<'_> {
     pub async fn commit(mut self) -> Result<(), TransactionError> {
         if let Err(error) = self.flush().await {
             if let Err(failure) = self.abort().await {
-                tracing::debug!(%failure, "a failed transaction is left to its timeout");
+                tracing::debug!(%failure, "a failed transaction is aborted in the background");
             }
             return Err(error);
         }
@@ -204,7 +203,7 @@ impl Transaction<'_> {
     ///
     /// # Errors
     ///
-    /// The transaction never commits, but may hold readers back until its timeout. After
+    /// The transaction never commits, but may hold readers back until the cause is gone. After
     /// [`TransactionError::Fenced`], the producer must stop.
     pub async fn abort(self) -> Result<(), TransactionError> {
         if !self.producer.has_begun {
@@ -297,11 +296,7 @@ impl Drop for Transaction<'_> {
     fn drop(&mut self) {
         let TransactionalProducer { transactions, requester, session, has_begun } = &*self.producer;
         if *has_begun {
-            let coordinator = transactions.coordinator.clone();
-            let name = requester.name.clone();
-            let abandon = Command::Abandon { coordinator, name, session: *session };
-            // A coordinator that has closed aborts the transaction when it is opened again.
-            drop(transactions.coordinator.finisher.send(abandon));
+            transactions.coordinator.abandon(requester.name.clone(), *session);
         }
     }
 }

@@ -55,7 +55,11 @@ impl Transactions {
         if log.state_epoch() != Some(Epoch::NONE) {
             return Err(TransactionError::StandaloneOnly);
         }
-        let groups = groups.into_iter().map(|groups| (groups.storage().0, groups)).collect();
+        let groups = BTreeMap::from_iter(groups.into_iter().map(|it| (it.storage().0, it)));
+        // Their failure to take an end would be mistaken for their deletion.
+        if let Some((_, foreign)) = groups.iter().find(|(id, _)| engine.lacks(id)) {
+            return Err(TransactionError::Foreign { partition: foreign.storage().1.clone() });
+        }
         let local = Arc::new(LocalParticipants { engine: engine.clone(), groups });
         let coordinator = Coordinator::open(log, local.clone()).await?;
         let transactions = Transactions { coordinator, local };
@@ -73,11 +77,15 @@ impl Transactions {
             return Err(TransactionError::Foreign { partition: participant.name() });
         }
         let end = async |TransactionStatus { name, session, phase, .. }| {
-            let requester = Requester { name, user: None };
+            let requester = Requester { name: name.clone(), user: None };
             // A decided transaction keeps its decision.
             let renewal =
                 if phase == Phase::Open { Renewal::NewSession } else { Renewal::KeepSession };
-            self.coordinator.end(requester, session, Decision::Abort, renewal).await?.1.wait().await
+            let decided = self.coordinator.end(requester, session, Decision::Abort, renewal).await;
+            if decided.is_err() && phase == Phase::Open {
+                self.coordinator.abandon(name, session);
+            }
+            decided?.1.wait().await
         };
         for ended in join_all(unfinished.into_iter().map(end)).await {
             match ended {
