@@ -12,6 +12,7 @@ mod open_files;
 mod partition_limit;
 mod queues;
 mod reopening;
+mod transactions;
 mod truncations;
 
 /// Where real files go.

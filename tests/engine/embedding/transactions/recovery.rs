@@ -1,0 +1,222 @@
+//! Transactions across restarts, and while a participant or the disk fails.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use palisade_engine::error::AppendError;
+use palisade_engine::io::runtime::Runtime;
+use palisade_engine::transactions::{Decision, TransactionError, Transactions};
+use palisade_engine::{AppendOptions, Offset, RecordBatch};
+use palisade_tests::{SimulatedWorld, World, crash_everywhere, crash_in};
+
+use super::positions::position;
+use super::{NOTHING, Shop, append, open, record, values};
+
+on_both_disks!(
+    open_transaction_holds_readers_back_until_the_next_open_aborts_it,
+    decided_transaction_is_completed_by_the_next_open,
+    closed_participant_gets_its_end_when_it_is_opened_again,
+    deleted_participant_is_skipped,
+    groups_of_an_unfinished_transaction_must_be_passed_to_the_next_open,
+);
+
+fn open_transaction_holds_readers_back_until_the_next_open_aborts_it(world: &impl World) {
+    let shop = Shop::open(world);
+    world.run(async {
+        let generation = shop.groups.join("billing", vec![0]).await.unwrap().generation;
+        let mut producer = shop.producer("billing").await;
+        shop.write(&mut producer, "aborted").await.abort().await.unwrap();
+        shop.write(&mut producer, "tea").await.commit().await.unwrap();
+        let mut open = shop.write(&mut producer, "open").await;
+        open.store(&shop.groups, "billing", generation, [(0, Offset(5))]).await.unwrap();
+        append(&shop.invoices, "behind").await;
+        // The transaction is dropped after this, and must find no coordinator to abort it.
+        shop.transactions.close().await;
+    });
+
+    world.kill(shop.engine);
+
+    let engine = world.open();
+    world.run(async {
+        assert_eq!(values(&open(&engine, "invoices/0").await).await, ["tea"]);
+        let shop = Shop::on(engine).await;
+        assert_eq!(values(&shop.invoices).await, ["tea", "behind"]);
+        assert_eq!(shop.groups.join("billing", vec![0]).await.unwrap().offsets, [None]);
+        shop.write(&mut shop.producer("billing").await, "milk").await.commit().await.unwrap();
+        assert_eq!(values(&shop.audit).await, ["tea", "milk"]);
+    });
+}
+
+/// Commits "tea" while the audit log is closed.
+async fn commit_unfinished(shop: &Shop) {
+    let mut producer = shop.producer("billing").await;
+    let transaction = shop.write(&mut producer, "tea").await;
+    shop.audit.close_partition().await.expect("it closes");
+
+    let error = transaction.commit().await.expect_err("the audit log is closed");
+
+    let TransactionError::Unfinished { decision, partition, .. } = &error else {
+        panic!("{error}")
+    };
+    assert_eq!((*decision, partition), (Decision::Commit, shop.audit.name()));
+    assert!(error.may_have_committed());
+    let next = producer.begin().append(&shop.invoices, record("milk")).await;
+    assert!(matches!(next, Err(TransactionError::PreviousUnfinished { .. })), "{next:?}");
+    let next = shop.transactions.producer("billing").await;
+    assert!(matches!(next, Err(TransactionError::PreviousUnfinished { .. })), "{next:?}");
+}
+
+fn decided_transaction_is_completed_by_the_next_open(world: &impl World) {
+    let shop = Shop::open(world);
+    world.run(commit_unfinished(&shop));
+    world.run(shop.transactions.close());
+
+    world.kill(shop.engine);
+
+    world.run(Shop::open(world).check(&["tea"]));
+}
+
+fn closed_participant_gets_its_end_when_it_is_opened_again(world: &impl World) {
+    let shop = Shop::open(world);
+    world.run(async {
+        commit_unfinished(&shop).await;
+
+        let audit = open(&shop.engine, "audit/0").await;
+
+        audit.wait_for(Offset(0)).await.unwrap();
+        assert_eq!(values(&audit).await, ["tea"]);
+    });
+}
+
+fn deleted_participant_is_skipped(world: &impl World) {
+    let shop = Shop::open(world);
+    world.run(async {
+        let generation = shop.groups.join("billing", vec![0]).await.unwrap().generation;
+        let mut producer = shop.producer("billing").await;
+        let mut transaction = shop.write(&mut producer, "tea").await;
+        transaction.store(&shop.groups, "billing", generation, [(0, Offset(5))]).await.unwrap();
+        shop.engine.delete_stream("audit").await.unwrap();
+        shop.engine.delete_stream("groups").await.unwrap();
+        let successor = open(&shop.engine, "audit/0").await;
+
+        transaction.commit().await.unwrap();
+
+        assert_eq!(values(&shop.invoices).await, ["tea"]);
+        assert_eq!(values(&successor).await, NOTHING);
+    });
+}
+
+fn groups_of_an_unfinished_transaction_must_be_passed_to_the_next_open(world: &impl World) {
+    let shop = Shop::open(world);
+    world.run(async {
+        let generation = shop.groups.join("billing", vec![0]).await.unwrap().generation;
+        let mut producer = shop.producer("billing").await;
+        let mut transaction = producer.begin();
+        transaction.store(&shop.groups, "billing", generation, [(0, Offset(5))]).await.unwrap();
+        shop.transactions.close().await;
+        let log = open(&shop.engine, "transactions/0").await;
+
+        let refused = Transactions::open(&shop.engine, log.clone(), []).await;
+
+        assert!(matches!(refused, Err(TransactionError::Foreign { .. })), "{refused:?}");
+        Transactions::open(&shop.engine, log, [shop.groups.clone()]).await.unwrap();
+        assert!(shop.groups.pending("billing").await.unwrap().is_empty());
+        assert!(transaction.commit().await.is_err());
+    });
+}
+
+#[test]
+fn crash_at_any_operation_leaves_all_of_a_transaction_or_nothing() {
+    crash_everywhere(|world, operation, crash| {
+        let shop = Shop::open(world);
+        let generation = world.run(shop.groups.join("billing", vec![0])).unwrap().generation;
+        let is_acknowledged = Cell::new(false);
+        let work = async {
+            let mut producer = shop.producer("billing").await;
+            shop.write(&mut producer, "aborted").await.abort().await.unwrap();
+            let mut transaction = shop.write(&mut producer, "tea").await;
+            transaction.store(&shop.groups, "billing", generation, [(0, Offset(5))]).await.unwrap();
+            transaction.commit().await.unwrap();
+            is_acknowledged.set(true);
+            world.runtime().sleep(Duration::from_millis(10)).await;
+        };
+
+        crash_in(world, operation);
+        let has_crashed = world.run_to_crash(work);
+        world.crash(crash);
+        world.kill(shop.engine);
+
+        let shop = Shop::open(world);
+        let has_committed = world.run(position(&shop.groups)).is_some();
+        assert!(has_committed || !is_acknowledged.get());
+        world.run(shop.check(if has_committed { &["tea"] } else { &[] }));
+        assert!(shop.engine.held_back_partitions().is_empty());
+        has_crashed
+    });
+}
+
+/// Each capacity makes another write the first one that is refused.
+#[test]
+fn full_disk_tears_no_transaction_and_each_ends_once_there_is_space() {
+    for free_kib in (0..1_000).step_by(100) {
+        let world = SimulatedWorld::new(free_kib);
+        let shop = Shop::open(&world);
+        let mut producer = world.run(shop.producer("billing"));
+        let space = world.storage().space();
+        let used_bytes = space.total_bytes - space.available_bytes;
+        world.storage().set_capacity_bytes(used_bytes + (free_kib << 10));
+        let value = "x".repeat(3_000);
+        let mut committed = 0;
+
+        let error = world.run(async {
+            loop {
+                let mut transaction = producer.begin();
+                transaction.append(&shop.invoices, record(&value)).await?;
+                transaction.append(&shop.audit, record(&value)).await?;
+                transaction.commit().await?;
+                committed += 1;
+            }
+        });
+        let Err::<(), TransactionError>(error) = error else { unreachable!() };
+        world.runtime().run_for(Duration::from_secs(2));
+        world.storage().set_capacity_bytes(1 << 30);
+        world.runtime().run_for(Duration::from_secs(5));
+
+        assert!(!matches!(error, TransactionError::Unknown(_)), "{error}");
+        assert!(shop.engine.held_back_partitions().is_empty(), "{error}");
+        committed += usize::from(error.may_have_committed());
+        world.run(async {
+            shop.write(&mut producer, &value).await.commit().await.unwrap();
+            shop.check(&vec![value.as_str(); committed + 1]).await;
+        });
+    }
+}
+
+#[test]
+fn commit_that_the_full_disk_refuses_is_aborted_once_there_is_space() {
+    let world = SimulatedWorld::new(1);
+    let shop = Shop::open(&world);
+    let mut producer = world.run(shop.producer("billing"));
+    let transaction = world.run(shop.write(&mut producer, "coffee"));
+    let space = world.storage().space();
+    world.storage().set_capacity_bytes(space.total_bytes - space.available_bytes);
+    world.run(async {
+        let filler = || RecordBatch::single(&[0; 500]).unwrap();
+        let refusal = loop {
+            if let Err(error) = shop.audit.append(filler(), AppendOptions::default()).await {
+                break error;
+            }
+        };
+        assert!(matches!(refusal, AppendError::DiskFull { .. }), "{refusal}");
+        while shop.transactions.producer("filler").await.is_ok() {}
+
+        let error = transaction.commit().await.unwrap_err();
+
+        assert!(!error.may_have_committed(), "{error}");
+        world.runtime().sleep(Duration::from_secs(2)).await;
+        world.storage().set_capacity_bytes(1 << 30);
+        world.runtime().sleep(Duration::from_secs(5)).await;
+        assert_eq!(shop.invoices.stable_offset(), Offset(2));
+        assert_eq!(values(&shop.invoices).await, NOTHING);
+    });
+}
