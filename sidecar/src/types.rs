@@ -13,7 +13,7 @@
 pub use palisade_sidecar_metadata::state::{
     CompactionConfig, Duty, FailedCopies, FailedCopy, GROUPS_SUFFIX, KAFKA_GROUPS_STREAM, Kept,
     KeptBecause, LABEL_BYTES_MAX, Location, OperationId, Policy, Progress, QueueConfig, Reason,
-    Refusal, ReplicaFault, Stage, StreamKind,
+    Refusal, ReplicaFault, Stage, StreamKind, TRANSACTIONS_STREAM,
 };
 #[doc(inline)]
 pub use palisade_sidecar_metadata::status::node::{

@@ -19,4 +19,5 @@ mod released_api;
 mod replicas;
 mod replicated_broker;
 mod sessions;
+mod transactions;
 mod voters;

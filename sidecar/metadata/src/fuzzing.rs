@@ -8,7 +8,7 @@ use crate::security::{Access, Rights, Security, Token, User, UserChange, Users};
 use crate::wire::session::health::{HealthReport, LookupV10, from_json};
 use crate::wire::{
     consumers, data, decode_as, directory, discovery, encode_as, encoded, hello, pre_vote, probe,
-    reads, routes, session, users,
+    reads, routes, session, transactions, users,
 };
 
 /// Checks that a value which decodes is encoded in a way that decodes to the same bytes again.
@@ -31,6 +31,8 @@ pub fn data_frame(frame: &[u8]) {
     drop(data::split_as::<consumers::ConsumerResponse>(12, shared()));
     drop(data::split_as::<reads::RequestV14>(14, shared()));
     drop(data::split_as::<reads::ResponseV14>(14, shared()));
+    drop(data::split_as::<transactions::RequestV17>(17, shared()));
+    drop(data::split_as::<transactions::ResponseV17>(17, shared()));
     round_trip::<users::Login>(frame);
     round_trip::<discovery::ToClient>(frame);
     round_trip::<directory::PeerRequest>(frame);
@@ -49,6 +51,7 @@ pub fn session_frame(frame: &[u8]) {
     each!(directory::DirectoryRequest, directory::DirectoryAnswer, LookupV10);
     each!(routes::LookupV11, Vec<routes::RouteUpdate>, consumers::LookupV12);
     each!(consumers::LookupAnswerV12, users::LookupV13, Option<users::UserTable>);
+    each!(transactions::LookupV17, transactions::LookupAnswerV17);
     drop(str::from_utf8(frame).map(from_json::<HealthReport>));
 }
 

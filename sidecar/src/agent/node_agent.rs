@@ -299,6 +299,14 @@ impl NodeAgent {
         self.running.node.routes.subscribe()
     }
 
+    /// Returns what a broker needs to serve transactions.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn transactions(&self) -> super::NodeTransactions {
+        let node = &self.running.node;
+        super::NodeTransactions { host: node.consumers.clone(), context: node.context.clone() }
+    }
+
     /// Sets each listed label of a stream to its value, or removes it for `None`. The labels are
     /// stored in the metadata, appear in every [routing table](Self::routes), and are deleted with
     /// the stream. All voters must run a release that has labels.

@@ -26,9 +26,10 @@ use palisade_sidecar_metadata::wire::frame::{
 use palisade_sidecar_metadata::wire::hello::{Hello, HelloAnswer};
 use palisade_sidecar_metadata::wire::reads::{RequestV14, ResponseV14};
 use palisade_sidecar_metadata::wire::session::PartitionKey;
+use palisade_sidecar_metadata::wire::transactions::RequestV17;
 use palisade_sidecar_metadata::wire::users::Login;
 use palisade_sidecar_metadata::wire::version::{
-    VERSION_10, VERSION_11, VERSION_12, VERSION_13, VERSION_14,
+    VERSION_10, VERSION_11, VERSION_12, VERSION_13, VERSION_14, VERSION_17,
 };
 use palisade_sidecar_metadata::wire::{WireError, decode_as, encode_as};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufWriter};
@@ -90,6 +91,8 @@ pub(super) enum Outgoing<'a> {
     Data(Request),
     Consumer(ConsumerRequest<&'a ConsumerCall>),
     V14(RequestV14<&'a ConsumerCall>),
+    /// It is boxed, so that other requests stay small.
+    V17(Box<RequestV17>),
 }
 
 /// The batches of a response.
@@ -234,6 +237,7 @@ impl Connection {
             Outgoing::Data(_) => encoding == 0 || self.version >= VERSION_11,
             Outgoing::Consumer(_) => self.version >= VERSION_12,
             Outgoing::V14(_) => self.version >= VERSION_14,
+            Outgoing::V17(_) => self.version >= VERSION_17,
         }
     }
 
@@ -270,6 +274,7 @@ impl Connection {
         let parts = match request {
             Outgoing::Consumer(request) => [head_as(VERSION_12, number, request), payload],
             Outgoing::V14(request) => [head_as(VERSION_14, number, request), payload],
+            Outgoing::V17(request) => [head_as(VERSION_17, number, request), payload],
             Outgoing::Data(request) if self.version >= VERSION_11 => {
                 [head_as(VERSION_11, number, &RequestV11::Data { request, encoding }), payload]
             }
@@ -467,6 +472,10 @@ fn split_answer(frame: Bytes) -> Result<(u64, Reply, Payload), WireError> {
             ResponseV14::Shared(parts) => Reply::Shared(parts),
         };
         return Ok((number, reply, Payload { bytes, formats: Vec::new() }));
+    }
+    if frame.first() == Some(&VERSION_17) {
+        let (number, response, bytes) = split_as(VERSION_17, frame)?;
+        return Ok((number, Reply::Transaction(response), Payload { bytes, formats: Vec::new() }));
     }
     match split_response(frame)? {
         (number, ResponseV11::Data { response, formats }, bytes) => {

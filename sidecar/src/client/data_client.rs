@@ -17,6 +17,7 @@ use palisade_sidecar_metadata::wire::encoded::{BatchFormat, Reply};
 use palisade_sidecar_metadata::wire::reads::{Bounds, Guarantee, Origin, RequestV14};
 use palisade_sidecar_metadata::wire::records::{ReceivedBatch, RecordBatch};
 use palisade_sidecar_metadata::wire::session::{PartitionKey, StreamOwners};
+use palisade_sidecar_metadata::wire::transactions::{Claim, ParticipantCall, RequestV17};
 use tokio::time::Instant;
 
 use super::call::{Call, find_stream};
@@ -135,6 +136,8 @@ pub fn partition_of(key: &[u8], partitions: u32) -> u32 {
 pub struct DataClient {
     nodes: Arc<Nodes>,
     stale: Option<Arc<StaleReplicas>>,
+    /// The transaction that this client's appends and positions belong to.
+    claim: Option<Arc<Claim>>,
 }
 
 /// An append that has been sent.
@@ -177,14 +180,19 @@ impl DataClient {
     /// Like [`new`](Self::new), for a cluster with TLS.
     #[must_use]
     pub fn with_credentials(config: DataClientConfig, credentials: Credentials) -> DataClient {
-        DataClient { nodes: Arc::new(Nodes::new(config, credentials)), stale: None }
+        DataClient { nodes: Arc::new(Nodes::new(config, credentials)), stale: None, claim: None }
     }
 
     /// Returns a clone whose reads and watermarks need no owner. They come from the most advanced
     /// replica that answers, and may lack the newest acknowledged records.
     #[must_use]
     pub fn with_stale_reads(&self) -> DataClient {
-        DataClient { nodes: self.nodes.clone(), stale: Some(Arc::default()) }
+        DataClient { stale: Some(Arc::default()), ..self.clone() }
+    }
+
+    /// Returns a clone whose appends and stored positions belong to a transaction.
+    pub(super) fn with_claim(&self, claim: Claim) -> DataClient {
+        DataClient { claim: Some(Arc::new(claim)), ..self.clone() }
     }
 
     /// Lets this client and its clones ask `admin` for the nodes' addresses when no known address
@@ -246,7 +254,7 @@ impl DataClient {
         Earlier { started, unknown }: Earlier,
     ) -> Result<PendingAppend, ClientError> {
         let mut call = self.call(stream, partition, options.repeat(), Duration::ZERO, started);
-        let make = |key| append_request(key, &batch, options);
+        let make = |key| self.append_request(key, &batch, options);
         let submitted = call.send(make, payload_of(&batch)).await;
         let submitted = submitted.map_err(|error| unknown.clone().unwrap_or(error))?;
         Ok(PendingAppend {
@@ -481,7 +489,7 @@ impl DataClient {
     }
 
     /// Returns the uuid of a stream, and looks it up if necessary.
-    pub(super) async fn known_stream_id(&self, stream: &str) -> Result<u128, ClientError> {
+    pub(crate) async fn known_stream_id(&self, stream: &str) -> Result<u128, ClientError> {
         match self.stream_id(stream) {
             Some(id) => Ok(id),
             None => Ok(self.owners(stream).await?.stream),
@@ -541,7 +549,11 @@ impl DataClient {
         Box::pin(async move {
             let make = |partition| {
                 let request = ConsumerRequest { partition, call };
-                if origin == Origin::default() {
+                if let (Some(claim), ConsumerCall::Groups(call)) = (&self.claim, call) {
+                    let claim = Claim::clone(claim);
+                    let store = ParticipantCall::Store { claim, origin, call: call.clone() };
+                    Outgoing::V17(Box::new(RequestV17::Participant(partition, store)))
+                } else if origin == Origin::default() {
                     Outgoing::Consumer(request)
                 } else {
                     Outgoing::V14(RequestV14::WithOrigin { origin, request })
@@ -559,7 +571,37 @@ impl DataClient {
         self.stale.is_none().then_some(&self.nodes)
     }
 
-    fn call<'c>(
+    pub(super) fn nodes(&self) -> &Nodes {
+        &self.nodes
+    }
+
+    fn append_request(
+        &self,
+        partition: PartitionKey,
+        batch: &RecordBatch,
+        options: AppendOptions,
+    ) -> Outgoing<'static> {
+        let request = AppendRequest {
+            partition,
+            records: batch.records(),
+            payload_crc: batch.payload_crc(),
+            durability: options.durability,
+            expected_offset: options.expected_offset,
+            client_time_us: options.client_time_us,
+            producer: options.producer,
+            is_first_try: options.is_first_try,
+        };
+        match &self.claim {
+            None => Outgoing::Data(Request::Append(request)),
+            Some(claim) => {
+                let claim = Claim::clone(claim);
+                let encoding = batch.encoding().to_byte();
+                Outgoing::V17(Box::new(RequestV17::Append { claim, request, encoding }))
+            }
+        }
+    }
+
+    pub(super) fn call<'c>(
         &'c self,
         stream: &'c str,
         partition: u32,
@@ -713,7 +755,7 @@ impl PendingAppend {
                 let options = AppendOptions { is_first_try, ..options };
                 let again = async {
                     call.recover(last).await?;
-                    let make = |key| append_request(key, &batch, options);
+                    let make = |key| client.append_request(key, &batch, options);
                     call.send(make, payload_of(&batch)).await
                 };
                 let submitted = match again.await {
@@ -754,23 +796,6 @@ pub(super) fn bounds_of(reply: Reply) -> Result<Bounds, ClientError> {
 
 fn payload_of(batch: &RecordBatch) -> (Bytes, u8) {
     (batch.payload().clone(), batch.encoding().to_byte())
-}
-
-fn append_request(
-    partition: PartitionKey,
-    batch: &RecordBatch,
-    options: AppendOptions,
-) -> Outgoing<'static> {
-    Outgoing::Data(Request::Append(AppendRequest {
-        partition,
-        records: batch.records(),
-        payload_crc: batch.payload_crc(),
-        durability: options.durability,
-        expected_offset: options.expected_offset,
-        client_time_us: options.client_time_us,
-        producer: options.producer,
-        is_first_try: options.is_first_try,
-    }))
 }
 
 pub(super) fn unexpected(expected: &'static str) -> ClientError {

@@ -82,8 +82,8 @@ pub enum ClientError {
     Batch(#[from] BatchError),
     /// The owner runs a release that stores only plain batches. Nothing was sent.
     #[error(
-        "{address} is too old for keys, headers, compression, opaque batches, queues or \
-         consumer groups; upgrade it"
+        "{address} is too old for keys, headers, compression, opaque batches, queues, \
+         consumer groups or transactions; upgrade it"
     )]
     NodeTooOld {
         /// The owner's address.
@@ -117,6 +117,32 @@ pub enum ClientError {
         /// The first offset whose record was lost.
         to: u64,
     },
+    /// An earlier call on this transaction has failed or was cancelled.
+    #[error("an earlier call on this transaction has failed, so it can only be aborted")]
+    TransactionBroken,
+    /// The commit got no conclusive response. The transaction is either committed or aborted
+    /// everywhere, and [`settle`](super::TransactionClient::settle) tells which.
+    #[error("it is unknown whether the transaction has committed: {cause}")]
+    CommitUnknown {
+        /// The last error.
+        cause: Arc<ClientError>,
+    },
+    /// The transaction has committed for good, but the readers of some partition do not see it yet.
+    /// The coordinator keeps trying, and the producer's next transaction must wait for that.
+    #[error("the transaction has committed, but is not visible everywhere yet: {reason}")]
+    CommitUnfinished {
+        /// The partition, and why it was not reached.
+        reason: String,
+    },
+}
+
+impl ClientError {
+    /// Returns whether a transaction whose [commit](super::Transaction::commit) failed with this
+    /// error has taken effect or still may. If not, no reader will ever see it.
+    #[must_use]
+    pub fn may_have_committed(&self) -> bool {
+        matches!(self, Self::CommitUnknown { .. } | Self::CommitUnfinished { .. })
+    }
 }
 
 impl From<WireError> for ClientError {

@@ -13,9 +13,11 @@ use palisade_sidecar_metadata::wire::consumers::{
 };
 use palisade_sidecar_metadata::wire::data::DataError;
 use palisade_sidecar_metadata::wire::reads::Origin;
+use palisade_sidecar_metadata::wire::transactions::Claim;
 
 use super::data_client::{DataClient, unexpected};
 use super::error::ClientError;
+use super::transaction_calls::TransactionCalls;
 
 /// The consumer groups of one log stream. Clones are cheap.
 ///
@@ -75,8 +77,26 @@ impl GroupClient {
         self
     }
 
+    /// Returns a client whose [`store`](Self::store) belongs to a transaction.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_claim(self, claim: Claim) -> GroupClient {
+        GroupClient { client: self.client.with_claim(claim), ..self }
+    }
+
+    /// Returns the partitions in which a position of the group waits for its transaction.
+    #[doc(hidden)]
+    pub async fn pending(&self, group: &str) -> Result<Vec<u32>, ClientError> {
+        check_name(group)?;
+        if !self.has_storage().await? {
+            return Ok(Vec::new());
+        }
+        TransactionCalls(self.client.clone()).pending(&self.storage, group).await
+    }
+
     /// Becomes the group's consumer of `partitions`, and fences their previous consumers. The group
-    /// is created if it does not exist.
+    /// is created if it does not exist. If a transaction has stored one of the positions, the call
+    /// waits for that transaction's end.
     ///
     /// # Errors
     ///
@@ -300,6 +320,18 @@ impl GroupMember {
         self.positions
             .extend(offsets.iter().map(|(partition, offset)| (*partition, Some(*offset))));
         Ok(())
+    }
+
+    /// Like [`commit`](Self::commit), within a transaction. The offsets may never take effect, so
+    /// [`position`](Self::position) does not change.
+    pub(super) async fn commit_with_claim(
+        &self,
+        claim: Claim,
+        offsets: &[(u32, u64)],
+    ) -> Result<(), ClientError> {
+        let mut member =
+            GroupMember { groups: self.groups.clone().with_claim(claim), ..self.clone() };
+        member.commit(offsets).await
     }
 }
 

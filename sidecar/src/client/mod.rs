@@ -2,7 +2,8 @@
 //!
 //! [`DataClient`] routes each request to the partition's owner. [`ProducerClient`] adds idempotent
 //! appends, and [`BatchingProducer`] collects single records into batches. [`QueueClient`]
-//! consumes a queue, and [`GroupClient`] stores how far a log has been read. All run on tokio,
+//! consumes a queue, and [`GroupClient`] stores how far a log has been read.
+//! [`TransactionClient`] appends and stores positions atomically. All run on tokio,
 //! bound the requests in flight, and retry only when that is safe.
 
 // An `async fn` is compiled again in every crate that awaits it, so reads, lookups and retries
@@ -31,6 +32,8 @@ mod redrive;
 mod retry;
 mod shared_attempt;
 mod stale_replicas;
+mod transaction_calls;
+mod transaction_client;
 mod transfer_client;
 
 pub use batching::{BatchingOptions, BatchingProducer, Delivery};
@@ -42,6 +45,8 @@ pub use group_client::{GroupClient, GroupMember};
 pub use palisade_engine::groups::CommitOrder;
 #[doc(no_inline)]
 pub use palisade_engine::queue::{DELAY_HEADER, Receipt, Settlement};
+#[doc(no_inline)]
+pub use palisade_engine::transactions::Decision;
 #[doc(no_inline)]
 pub use palisade_engine::{Compression, Record, RecordLayout, WallTime, error::BatchError};
 #[doc(inline)]
@@ -56,11 +61,15 @@ pub use palisade_sidecar_metadata::wire::records::{
 };
 #[doc(inline)]
 pub use palisade_sidecar_metadata::wire::session::{PartitionOwner, StreamOwners};
+#[doc(inline)]
+pub use palisade_sidecar_metadata::wire::transactions::{TransactionState, TransactionSummary};
 pub use partition_reader::PartitionReader;
 pub use producer_client::ProducerClient;
 pub use queue_client::{QueueClient, QueueStatus};
 pub use queue_record::QueueRecord;
 pub use read_group::ReadGroup;
+pub use transaction_calls::TransactionCalls;
+pub use transaction_client::{Transaction, TransactionClient};
 pub use transfer_client::TransferClient;
 
 #[cfg(test)]

@@ -104,6 +104,13 @@ impl Permissions {
         &self.who
     }
 
+    /// Returns the user that owns the client's transactional ids, or `None` if it may use every id.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn transactional_user(&self) -> Option<String> {
+        self.check(Action::Administer).is_err().then(|| self.who().to_owned())
+    }
+
     /// Checks that the client may do `action`.
     ///
     /// # Errors

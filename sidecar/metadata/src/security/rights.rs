@@ -45,6 +45,9 @@ pub enum Action<'a> {
     /// Taking part in a broker's consumer group, which belongs to no single stream. The right to
     /// consume any stream allows it.
     JoinGroup,
+    /// Starting and ending transactions, which belong to no single stream. The right to produce to
+    /// any stream allows it.
+    Transact,
 }
 
 impl Rights {
@@ -64,6 +67,7 @@ impl Rights {
                 Action::Consume(stream) => covers(consume, stream),
                 Action::Describe(it) => *status || covers(produce, it) || covers(consume, it),
                 Action::JoinGroup => !consume.is_empty(),
+                Action::Transact => !produce.is_empty(),
             }
     }
 
@@ -98,6 +102,7 @@ impl fmt::Display for Action<'_> {
                 write!(f, "use {stream:.200} (the right --produce or --consume)")
             }
             Action::JoinGroup => f.write_str("use consumer groups"),
+            Action::Transact => f.write_str("use transactions (the right --produce)"),
         }
     }
 }

@@ -6,7 +6,7 @@
 //! | first | second | layout |
 //! |---|---|---|
 //! | operation id: a length, then 16 bytes | [`Command`] | 2 |
-//! | no id: a length of 0 | [`DirectoryCommand`] | 3 to 9 |
+//! | no id: a length of 0 | [`DirectoryCommand`] | 3 to 10 |
 
 use std::fmt;
 
@@ -40,7 +40,10 @@ impl AnyProposal {
             AnyProposal::Directory(DirectoryCommand::Safeguard(command)) => {
                 command.change != SafeguardChange::Begin
             }
-            AnyProposal::Directory(command) => !matches!(command, DirectoryCommand::NoteStamps(_)),
+            AnyProposal::Directory(command) => !matches!(
+                command,
+                DirectoryCommand::NoteStamps(_) | DirectoryCommand::NoteVersion { .. }
+            ),
         }
     }
 }

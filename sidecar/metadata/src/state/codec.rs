@@ -5,7 +5,8 @@
 //! of log item (`any_proposal.rs`) and a table after the view (`View::encode`). Layout 4 adds one
 //! more command and table, for labels, layout 5 does so for queues and consumer groups, and layout
 //! 6 for users. Layout 7 adds only a command (`configuration.rs`), and layout 8 commands and a
-//! table (`replication.rs`), as does layout 9 (`safeguards.rs`). `version1.rs` reads layout 1.
+//! table (`replication.rs`), as do layouts 9 (`safeguards.rs`) and 10 (`transactions.rs`).
+//! `version1.rs` reads layout 1.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -28,8 +29,10 @@ pub const CONFIGURATION_LAYOUT: u8 = 7;
 pub const REPLICATION_LAYOUT: u8 = 8;
 /// The layout that refuses changes which lose records, and takes back forgotten replicas.
 pub const SAFEGUARDS_LAYOUT: u8 = 9;
+/// The layout that knows which nodes support transactions, and creates their coordinators.
+pub const TRANSACTIONS_LAYOUT: u8 = 10;
 /// The newest layout that this program reads.
-pub const NEWEST_LAYOUT: u8 = SAFEGUARDS_LAYOUT;
+pub const NEWEST_LAYOUT: u8 = TRANSACTIONS_LAYOUT;
 
 /// An error from decoding a stored value.
 #[derive(Debug, thiserror::Error)]

@@ -43,6 +43,15 @@ pub enum DirectoryCommand {
     Reconcile(Vec<SetChange>),
     /// Every voter must read layout 9.
     Safeguard(super::SafeguardCommand),
+    /// Records the wire version of a node's incarnation. Every voter must read layout 10.
+    NoteVersion {
+        /// The node.
+        node: NodeId,
+        /// Its incarnation.
+        incarnation: u64,
+        /// The newest wire version that it supports.
+        version: u8,
+    },
 }
 
 /// The last stamp of each storage id of each node. The most recently used id comes last.

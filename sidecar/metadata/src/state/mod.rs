@@ -42,6 +42,7 @@ mod setting;
 mod shared_map;
 mod spare_streams;
 mod stream;
+mod transactions;
 pub mod version1;
 mod view;
 mod work;
@@ -53,8 +54,8 @@ pub use apply::{
 };
 pub use codec::{
     CONFIGURATION_LAYOUT, DIRECTORIES_LAYOUT, DecodeError, LABELS_LAYOUT, NEWEST_LAYOUT,
-    QUEUES_LAYOUT, REPLICATION_LAYOUT, SAFEGUARDS_LAYOUT, STATE_VERSION, USERS_LAYOUT, decode,
-    encode,
+    QUEUES_LAYOUT, REPLICATION_LAYOUT, SAFEGUARDS_LAYOUT, STATE_VERSION, TRANSACTIONS_LAYOUT,
+    USERS_LAYOUT, decode, encode,
 };
 pub use command::{
     Adopted, AlterStream, Command, CreateStream, ElectOwner, GrowStream, Moved, Proposal,
@@ -93,5 +94,6 @@ pub use stream::{
     Deposed, Descriptor, Election, FIRST_EVIDENCE, HISTORY_MAX, LogPoint, Partition, Policy,
     Reason, ReplicaSet, Stream, StreamKind, StreamSettings,
 };
+pub use transactions::{TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM};
 pub use view::{ConfigEntry, GrantView, View};
 pub use work::{Progress, Stage, Work};

@@ -411,8 +411,11 @@ pub enum Refusal {
         /// The rule that was broken.
         rule: String,
     },
-    /// Compacted streams need every node to run a release with compaction.
-    #[error("node {name} cannot hold compacted streams; upgrade and restart it, or remove it")]
+    /// Compacted streams and transactions need every node to run a release that has them.
+    #[error(
+        "node {name} runs a release that is too old for compacted streams or transactions; upgrade \
+         and restart it, or remove it"
+    )]
     NodeTooOld {
         /// The node.
         name: String,

@@ -14,7 +14,7 @@ use super::{
 };
 
 /// Group positions and coordinators get at least this many replicas if there are enough hosts.
-const GROUP_REPLICAS: u8 = 3;
+pub(super) const GROUP_REPLICAS: u8 = 3;
 /// The most replica sets that a fallback may leave open (`PROTOCOL.md` 20).
 pub const OPEN_SETS_MAX: usize = 8;
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::id::{Epoch, NodeId, OperationId, PartitionId};
-use super::{CreateStream, QueueConfig};
+use super::{CreateStream, QueueConfig, SAFEGUARDS_LAYOUT, TRANSACTIONS_LAYOUT};
 
 /// Every voter must read layout 9.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,6 +41,18 @@ pub enum SafeguardChange {
         config: QueueConfig,
         labels: Vec<(String, Option<String>)>,
     },
+    /// Creates the stream of the transaction coordinators, unless it exists (layout 10).
+    CreateCoordinators,
+}
+
+impl SafeguardChange {
+    /// Returns the layout that every voter must read.
+    pub fn layout(&self) -> u8 {
+        match self {
+            SafeguardChange::CreateCoordinators => TRANSACTIONS_LAYOUT,
+            _ => SAFEGUARDS_LAYOUT,
+        }
+    }
 }
 
 /// The partitions of a stream that restored metadata does not know, as the nodes have reported it.

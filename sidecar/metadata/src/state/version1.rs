@@ -297,6 +297,7 @@ impl From<View> for view::View {
             log_layout: None,
             declarations: None,
             safeguards: None,
+            versions: None,
             derived: view::Derived::default(),
             spare_streams: super::spare_streams::SpareStreams::default(),
         }

@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::apply::Recovery;
 use super::codec::{
     self, CONFIGURATION_LAYOUT, DIRECTORIES_LAYOUT, DecodeError, LABELS_LAYOUT, QUEUES_LAYOUT,
-    REPLICATION_LAYOUT, SAFEGUARDS_LAYOUT, STATE_VERSION, USERS_LAYOUT,
+    REPLICATION_LAYOUT, SAFEGUARDS_LAYOUT, STATE_VERSION, TRANSACTIONS_LAYOUT, USERS_LAYOUT,
 };
 use super::copies::ReplicaFault;
 use super::directories::Directories;
@@ -28,6 +28,7 @@ use super::setting::{NEVER, OWNERS_RETURN, REPLACE_AFTER, REPLICAS_REPLACE, RETU
 use super::shared_map::SharedMap;
 use super::spare_streams::SpareStreams;
 use super::stream::{Descriptor, LogPoint, Partition, Policy, ReplicaSet, Stream, StreamSettings};
+use super::transactions::NodeVersions;
 use crate::security::Users;
 
 /// One value of the cluster's configuration.
@@ -82,6 +83,9 @@ pub struct View {
     /// `None` before layout 9.
     #[serde(skip)]
     pub(super) safeguards: Option<Safeguards>,
+    /// `None` before layout 10.
+    #[serde(skip)]
+    pub(super) versions: Option<NodeVersions>,
     #[serde(skip)]
     pub(super) derived: Derived,
     #[serde(skip)]
@@ -151,6 +155,14 @@ impl View {
             layout => {
                 let tables = (&self.directories, &self.labels, &self.queues, &self.users);
                 match (&self.declarations, &self.safeguards) {
+                    (Some(declarations), Some(safeguards))
+                        if let Some(versions) = &self.versions =>
+                    {
+                        codec::encode_as(
+                            layout,
+                            &(self, tables, declarations, safeguards, versions),
+                        )
+                    }
                     (Some(declarations), Some(safeguards)) => {
                         codec::encode_as(layout, &(self, tables, declarations, safeguards))
                     }
@@ -168,6 +180,7 @@ impl View {
     #[doc(hidden)]
     pub fn layout(&self) -> u8 {
         match (self.labels.is_some(), self.directories.is_empty()) {
+            _ if self.versions.is_some() => TRANSACTIONS_LAYOUT,
             _ if self.safeguards.is_some() => SAFEGUARDS_LAYOUT,
             _ if self.is_reconciled() => REPLICATION_LAYOUT,
             _ if let Some(layout) = self.log_layout => layout,
@@ -202,6 +215,25 @@ impl View {
     /// [`DecodeError`] if the bytes are not a view in a supported version.
     pub fn decode(bytes: &[u8]) -> Result<View, DecodeError> {
         let mut view: View = match bytes.split_first() {
+            Some((&TRANSACTIONS_LAYOUT, rest)) => {
+                let (
+                    view,
+                    (directories, labels, queues, users),
+                    declarations,
+                    safeguards,
+                    versions,
+                ) = codec::take(rest)?;
+                View {
+                    directories,
+                    labels,
+                    queues,
+                    users,
+                    declarations: Some(declarations),
+                    safeguards: Some(safeguards),
+                    versions: Some(versions),
+                    ..view
+                }
+            }
             Some((&SAFEGUARDS_LAYOUT, rest)) => {
                 let (view, (directories, labels, queues, users), declarations, safeguards) =
                     codec::take(rest)?;

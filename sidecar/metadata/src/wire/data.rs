@@ -428,6 +428,26 @@ pub enum DataError {
         /// The user and the missing right.
         reason: String,
     },
+    /// A newer producer has the transactional id, or the id was idle for a week and is forgotten.
+    /// This producer must stop.
+    #[error(
+        "the producer is fenced: a newer one has its transactional id, or the id was forgotten"
+    )]
+    TransactionFenced,
+    /// The transaction stayed open for longer than its timeout. The producer may begin another.
+    #[error("the transaction was aborted, because it has exceeded its timeout")]
+    TransactionExpired,
+    /// The transaction has ended, has not begun, or does not include the partition.
+    #[error("the producer has no open transaction that includes this partition")]
+    TransactionNotOpen,
+    /// The voters did not create the stream that stores the transactions.
+    #[error("the first transactional producer changes the metadata, which was refused: {reason}")]
+    TransactionsNotCreated {
+        /// The [code](crate::state::Refusal::code) of the voters' refusal.
+        code: String,
+        /// Its description.
+        reason: String,
+    },
 }
 
 #[cfg(test)]

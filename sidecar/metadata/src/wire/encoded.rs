@@ -11,6 +11,7 @@ use super::WireError;
 use super::consumers::ConsumerResponse;
 use super::data::{Request, Response, split, split_as};
 use super::reads::{Bounds, SharedPart};
+use super::transactions::ResponseV17;
 use super::version::VERSION_11;
 
 /// A request from a client to a node.
@@ -40,6 +41,7 @@ pub enum Reply {
     Bounds(Bounds),
     Shared(Vec<SharedPart>),
     Exported([u64; 3]),
+    Transaction(ResponseV17),
 }
 
 impl From<Response> for Reply {

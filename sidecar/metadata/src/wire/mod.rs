@@ -20,6 +20,7 @@ pub mod records;
 pub mod resolver;
 pub mod routes;
 pub mod session;
+pub mod transactions;
 pub mod users;
 pub mod version;
 

@@ -28,8 +28,10 @@ pub const VERSION_14: u8 = 14;
 pub const VERSION_15: u8 = 15;
 /// The version of pre-votes, client ports, ranges of grants, and the lists of streams.
 pub const VERSION_16: u8 = 16;
+/// The version of transactions.
+pub const VERSION_17: u8 = 17;
 /// The newest version that this build supports.
-pub const NEWEST_VERSION: u8 = VERSION_16;
+pub const NEWEST_VERSION: u8 = VERSION_17;
 
 /// A message of either version on one connection.
 #[derive(Clone, Debug, PartialEq, Eq)]

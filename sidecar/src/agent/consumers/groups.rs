@@ -56,26 +56,29 @@ impl GroupService {
         groups.join(group, partitions).await.map_err(group_failed)
     }
 
+    /// `groups` is this service's handle, or one of its tickets.
     pub(crate) async fn commit(
         &self,
+        groups: &Groups,
         group: &str,
         generation: u64,
         offsets: &[(u32, u64)],
         origin: Origin,
     ) -> Result<(), DataError> {
-        let (groups, offsets) = self.checked(offsets).await?;
+        let (groups, offsets) = self.checked(groups, offsets).await?;
         in_order(groups, origin).commit(group, generation, offsets).await.map_err(group_failed)
     }
 
     pub(crate) async fn reset(&self, group: &str, offsets: &[(u32, u64)]) -> Result<(), DataError> {
         self.refresh(offsets.iter().map(|(partition, _)| *partition).collect()).await?;
-        let (groups, offsets) = self.checked(offsets).await?;
+        let (groups, offsets) = self.checked(&self.groups, offsets).await?;
         groups.reset(group, offsets).await.map_err(group_failed)
     }
 
     /// Stores a consumer's progress in a session. Without one, it sets the offsets like a reset.
     pub(crate) async fn store(
         &self,
+        groups: &Groups,
         group: &str,
         offsets: Vec<(u32, Option<StoredOffset>)>,
         origin: Origin,
@@ -99,7 +102,7 @@ impl GroupService {
         });
         let convert = |it: StoredOffset| (Offset(it.offset), it.metadata.into());
         let offsets = offsets.into_iter().map(|(at, it)| (at, it.map(convert))).collect();
-        in_order(self.groups.against(view), origin)
+        in_order(groups.against(view), origin)
             .store_unless_lost(group, offsets, stored)
             .await
             .map_err(group_failed)
@@ -135,6 +138,7 @@ impl GroupService {
     /// Refuses an offset beyond its partition's end. Usually that end is known without a request.
     async fn checked(
         &self,
+        groups: &Groups,
         offsets: &[(u32, u64)],
     ) -> Result<(Groups, Vec<(u32, Offset)>), DataError> {
         let mut unknown = HashMap::default();
@@ -147,7 +151,7 @@ impl GroupService {
             let stream = self.stream.clone();
             self.host()?.off_shard(async move { stream.check(unknown).await }).await?;
         }
-        let groups = self.groups.against(self.stream.view(offsets.iter().map(|it| it.0)));
+        let groups = groups.against(self.stream.view(offsets.iter().map(|it| it.0)));
         Ok((groups, offsets.iter().map(|&(at, offset)| (at, Offset(offset))).collect()))
     }
 

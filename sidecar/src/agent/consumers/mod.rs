@@ -1,9 +1,10 @@
-//! Opens the queues and the consumer groups of the partitions that this node owns, and keeps them
-//! open for the data port.
+//! Opens the queues, the consumer groups and the transaction coordinators of the partitions that
+//! this node owns, and keeps them open for the data port.
 
 pub(crate) mod errors;
 pub(crate) mod groups;
 mod queue;
+pub(crate) mod transactions;
 pub(crate) mod voters;
 
 use std::collections::BTreeMap;
@@ -12,10 +13,11 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use palisade_engine::queue::Queue;
+use palisade_engine::transactions::coordinator::Coordinator;
 use palisade_engine::{OwnershipEvent, Partition, PartitionId, PartitionName, RecordLayout};
 use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::rare_warning::RareWarning;
-use palisade_sidecar_metadata::state::StreamRole;
+use palisade_sidecar_metadata::state::{StreamRole, TRANSACTIONS_STREAM};
 use palisade_sidecar_metadata::status::{Consumers, Finding};
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::wire::data::DataError;
@@ -40,6 +42,7 @@ const CLIENT_DEADLINE: Duration = Duration::from_secs(3);
 pub(crate) enum Hosted {
     Queue(Queue),
     Groups(Arc<GroupService>),
+    Transactions(Coordinator),
 }
 
 /// The queues and groups of this node. Any thread may use it.
@@ -54,6 +57,7 @@ pub(crate) struct ConsumerHost {
     crowded: Mutex<BTreeMap<PartitionId, String>>,
     /// The runtime of the session thread, because a shard must never wait for another process.
     runtime: OnceLock<Handle>,
+    remote: transactions::Remote,
     pub(super) routes: Arc<super::routing::feed::RouteFeed>,
 }
 
@@ -69,6 +73,10 @@ impl ConsumerHost {
     /// Returns `None` if the state is still being opened, or if this node is not the owner.
     pub(crate) fn get(&self, id: &PartitionId) -> Option<Result<Hosted, DataError>> {
         self.hosted.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned()
+    }
+
+    fn publish(&self, id: PartitionId, hosted: Result<Hosted, DataError>) {
+        self.hosted.write().unwrap_or_else(PoisonError::into_inner).insert(id, hosted);
     }
 
     /// Returns the last measurement of every queue and group.
@@ -146,6 +154,7 @@ impl ConsumerHost {
 
     pub(crate) fn close(&self) {
         self.hosted.write().unwrap_or_else(PoisonError::into_inner).clear();
+        self.remote.disconnect();
     }
 
     async fn follow_ownership(self: &Arc<Self>, context: &Arc<NodeContext>) {
@@ -186,11 +195,19 @@ impl ConsumerHost {
     }
 }
 
+fn new_client(context: &NodeContext) -> DataClient {
+    let config = DataClientConfig::new(vec![context.addresses().advertised_data()]);
+    let name = context.config().name.clone();
+    let config = DataClientConfig { name, deadline: CLIENT_DEADLINE, ..config };
+    DataClient::with_credentials(config, context.security().credentials())
+}
+
 /// Requests in flight hold clones of the handle, which would keep the state open.
 async fn close(hosted: Option<Result<Hosted, DataError>>) {
     match hosted {
         Some(Ok(Hosted::Queue(queue))) => queue.close().await,
         Some(Ok(Hosted::Groups(service))) => service.groups.close().await,
+        Some(Ok(Hosted::Transactions(coordinator))) => coordinator.close().await,
         Some(Err(_)) | None => {}
     }
 }
@@ -203,6 +220,9 @@ impl Hosting {
         loop {
             let failure = match StreamRole::of(id.stream.0) {
                 StreamRole::Queue => queue::host(&self).await,
+                _ if self.partition.name().stream.as_str() == TRANSACTIONS_STREAM => {
+                    transactions::host(&self).await
+                }
                 _ => groups::host(&self).await,
             };
             if matches!(
@@ -211,7 +231,7 @@ impl Hosting {
             ) && warning.is_due()
             {
                 let partition = self.partition.name();
-                tracing::warn!(%partition, %failure, "cannot serve a queue or consumer groups");
+                tracing::warn!(%partition, %failure, "cannot serve a queue, groups or transactions");
             }
             self.publish(Err(failure));
             self.host.forget_measured(&id);
@@ -221,15 +241,11 @@ impl Hosting {
 
     /// Returns a client that reaches other streams. It connects on first use.
     fn new_client(&self) -> DataClient {
-        let config = DataClientConfig::new(vec![self.context.addresses().advertised_data()]);
-        let name = self.context.config().name.clone();
-        let config = DataClientConfig { name, deadline: CLIENT_DEADLINE, ..config };
-        DataClient::with_credentials(config, self.context.security().credentials())
+        new_client(&self.context)
     }
 
     fn publish(&self, hosted: Result<Hosted, DataError>) {
-        let mut all = self.host.hosted.write().unwrap_or_else(PoisonError::into_inner);
-        all.insert(self.partition.id(), hosted);
+        self.host.publish(self.partition.id(), hosted);
     }
 
     fn publish_measured(&self, measured: Consumers) {

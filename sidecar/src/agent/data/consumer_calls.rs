@@ -39,12 +39,12 @@ pub(super) async fn serve(
     match (call, role) {
         (ConsumerCall::Queue(call), StreamRole::Queue) => match hosted(port, &partition)? {
             Hosted::Queue(queue) => serve_queue(&queue, call, budget).await,
-            Hosted::Groups(_) => Err(DataError::NotAQueue),
+            _ => Err(DataError::NotAQueue),
         },
         (ConsumerCall::Queue(_), _) => Err(DataError::NotAQueue),
         (ConsumerCall::Groups(call), StreamRole::Groups) => match hosted(port, &partition)? {
             Hosted::Groups(service) => Box::pin(serve_groups(&service, call, origin, budget)).await,
-            Hosted::Queue(_) => Err(DataError::NotALog),
+            _ => Err(DataError::NotALog),
         },
         (ConsumerCall::Groups(_), _) => {
             let reason = format!(
@@ -64,7 +64,7 @@ pub(super) async fn serve(
     }
 }
 
-fn hosted(port: &ShardPort, partition: &Partition) -> Result<Hosted, DataError> {
+pub(super) fn hosted(port: &ShardPort, partition: &Partition) -> Result<Hosted, DataError> {
     partition.epoch().ok_or(DataError::NotOwner)?;
     // The owner is still loading the state.
     port.service
@@ -167,7 +167,7 @@ async fn serve_groups(
             })
         }
         GroupCall::Commit { group, generation, offsets } => {
-            service.commit(&group, generation, &offsets, origin).await.map(done)
+            service.commit(&service.groups, &group, generation, &offsets, origin).await.map(done)
         }
         GroupCall::Reset { group, offsets } => service.reset(&group, &offsets).await.map(done),
         GroupCall::Delete { group } => service.delete(&group).await.map(done),
@@ -183,7 +183,7 @@ async fn serve_groups(
             })
         }
         GroupCall::Store { group, offsets } => {
-            service.store(&group, offsets, origin).await.map(done)
+            service.store(&service.groups, &group, offsets, origin).await.map(done)
         }
         GroupCall::Load { group, after } => {
             permit = reserve(budget, READ_BYTES_MAX).await;

@@ -52,7 +52,11 @@ const TOO_FEW_FILES_RETRY_AFTER_MS: u64 = 200;
 /// Converts an append error. Unless the engine guarantees that nothing was written, the outcome is
 /// reported as unknown.
 pub(crate) fn append_failed(error: AppendError) -> Response {
-    Response::Failed(match error {
+    Response::Failed(append_error(error))
+}
+
+pub(crate) fn append_error(error: AppendError) -> DataError {
+    match error {
         AppendError::Busy { retry_after } | AppendError::NotReady { retry_after } => {
             DataError::Busy { retry_after_ms: millis(retry_after) }
         }
@@ -81,8 +85,13 @@ pub(crate) fn append_failed(error: AppendError) -> Response {
             DataError::OutOfOrder { expected: sequence.saturating_add(1), got: sequence }
         }
         AppendError::Closed => DataError::Stopping,
+        AppendError::TransactionEnded => DataError::TransactionNotOpen,
+        AppendError::NoTransactionalProducer | AppendError::HoldsState => {
+            DataError::Invalid { reason: error.to_string() }
+        }
+        AppendError::TransactionsOff => DataError::Unavailable { reason: error.to_string() },
         _ => DataError::Unknown,
-    })
+    }
 }
 
 /// Converts the reason why a payload is not a valid batch.

@@ -14,4 +14,5 @@ pub(crate) mod responses;
 pub(crate) mod server;
 pub(crate) mod shard_port;
 mod shared_reads;
+mod transaction_calls;
 mod transfers;

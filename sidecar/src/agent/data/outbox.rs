@@ -5,7 +5,7 @@ use palisade_sidecar_metadata::wire::WIRE_VERSION;
 use palisade_sidecar_metadata::wire::data::push_head;
 use palisade_sidecar_metadata::wire::encoded::{BatchFormat, Reply, ResponseV11};
 use palisade_sidecar_metadata::wire::reads::ResponseV14;
-use palisade_sidecar_metadata::wire::version::{VERSION_11, VERSION_12, VERSION_14};
+use palisade_sidecar_metadata::wire::version::{VERSION_11, VERSION_12, VERSION_14, VERSION_17};
 use tokio::sync::OwnedSemaphorePermit;
 
 /// A payload below this size is copied next to its head, which costs less than its own `iovec`.
@@ -56,6 +56,9 @@ impl Outbox {
             }
             Reply::Shared(parts) => {
                 push_head(&mut self.open, VERSION_14, ticket.number, &ResponseV14::Shared(parts))
+            }
+            Reply::Transaction(response) => {
+                push_head(&mut self.open, VERSION_17, ticket.number, &response)
             }
             Reply::Data(response) if ticket.is_v11 => push_head(
                 &mut self.open,

@@ -9,10 +9,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use palisade_engine::error::BatchError;
 use palisade_engine::io::ByteStream;
+use palisade_engine::io::runtime::LocalFuture;
 use palisade_engine::io::transport::{Connection, FRAME_BYTES_MAX};
 use palisade_engine::{BATCH_BYTES_MAX, Encoding, Partition, RecordBatch};
 use palisade_sidecar_metadata::security::{AUDIT_TARGET, Action, Caller};
-use palisade_sidecar_metadata::state::{GROUPS_SUFFIX, StreamRole};
+use palisade_sidecar_metadata::state::{GROUPS_SUFFIX, StreamRole, TRANSACTIONS_STREAM};
 use palisade_sidecar_metadata::wire::consumers::{ConsumerCall, ConsumerRequest, QueueCall};
 use palisade_sidecar_metadata::wire::data::{
     AppendRequest, DataError, Durability, PREFIX_BYTES, ReadRequest, Request, Response, split_as,
@@ -23,7 +24,12 @@ use palisade_sidecar_metadata::wire::reads::{
     Bounds, Guarantee, Origin, RequestV14, SharedRead, Transfer,
 };
 use palisade_sidecar_metadata::wire::session::PartitionKey;
-use palisade_sidecar_metadata::wire::version::{VERSION_10, VERSION_11, VERSION_12, VERSION_14};
+use palisade_sidecar_metadata::wire::transactions::{
+    Claim, CoordinatorCall, ParticipantCall, RequestV17,
+};
+use palisade_sidecar_metadata::wire::version::{
+    VERSION_10, VERSION_11, VERSION_12, VERSION_14, VERSION_17,
+};
 use palisade_sidecar_metadata::wire::{WireError, decode_as};
 use tokio::sync::{Mutex, Notify, OwnedSemaphorePermit, Semaphore};
 
@@ -34,6 +40,7 @@ use super::responses::{Pending, REQUESTS_IN_FLIGHT_MAX, Responses};
 use super::server::ConnectionError;
 use super::shard_port::{READ_BYTES_MAX, ShardPort};
 use super::shared_reads::SharedReads;
+use super::transaction_calls::TransactionServer;
 use super::{consumer_calls, transfers};
 
 /// The most reads in flight on one connection. Further reads are rejected as busy.
@@ -65,6 +72,7 @@ pub(super) struct Requests<'a, C> {
     reads: Arc<Semaphore>,
     read_budget: Arc<Semaphore>,
     shared_reads: Arc<Mutex<SharedReads>>,
+    transactions: Rc<TransactionServer>,
 }
 
 impl<'a, C: Connection> Requests<'a, C> {
@@ -84,6 +92,7 @@ impl<'a, C: Connection> Requests<'a, C> {
             reads,
             read_budget,
             shared_reads: Arc::default(),
+            transactions: Rc::new(TransactionServer::new(port.clone())),
         }
     }
 
@@ -124,6 +133,16 @@ impl<'a, C: Connection> Requests<'a, C> {
                 let payload =
                     if unread_bytes > 0 { self.read(unread_bytes).await? } else { payload };
                 self.start_v14(Ticket { number, is_v11: true }, request, payload);
+                continue;
+            }
+            if frame.first() == Some(&VERSION_17) {
+                let (number, request, payload) = split_as(VERSION_17, frame)?;
+                let payload =
+                    if unread_bytes > 0 { self.read(unread_bytes).await? } else { payload };
+                let ticket = Ticket { number, is_v11: true };
+                if let Err(error) = self.start_v17(ticket, request, payload) {
+                    self.responses.respond(ticket, Response::Failed(error));
+                }
                 continue;
             }
             let is_v11 = frame.first() == Some(&VERSION_11);
@@ -272,9 +291,9 @@ impl<'a, C: Connection> Requests<'a, C> {
         stream: &str,
         action: impl FnOnce(&str) -> Action<'_>,
     ) -> Result<(), DataError> {
-        let checked =
-            self.caller.check(action(stream.strip_suffix(GROUPS_SUFFIX).unwrap_or(stream)));
-        checked.map_err(|error| DataError::Denied { reason: error.to_string() })
+        self.caller
+            .check(action(stream.strip_suffix(GROUPS_SUFFIX).unwrap_or(stream)))
+            .map_err(|error| DataError::Denied { reason: error.to_string() })
     }
 
     fn append(
@@ -321,7 +340,7 @@ impl<'a, C: Connection> Requests<'a, C> {
             }
             // Other nodes ask this during a self-election, so it is served even if clients are not.
             Request::Owners { stream } => {
-                if let Err(error) = self.check_right(&stream, |stream| Action::Describe(stream)) {
+                if let Err(error) = self.check_right(&stream, right_to_look_up) {
                     return self.responses.respond(ticket, Response::Failed(error));
                 }
                 let lookups = self.port.service.lookups.clone();
@@ -358,6 +377,70 @@ impl<'a, C: Connection> Requests<'a, C> {
         if let Err(error) = started {
             self.responses.respond(ticket, Response::Failed(error));
         }
+    }
+
+    #[inline(never)]
+    fn start_v17(
+        &self,
+        ticket: Ticket,
+        request: RequestV17,
+        payload: Bytes,
+    ) -> Result<(), DataError> {
+        let server = self.transactions.clone();
+        let user = self.caller.permissions().transactional_user();
+        let as_user = |claim: Claim| Claim { user: user.clone().or(claim.user), ..claim };
+        let work: LocalFuture<_> = match request {
+            RequestV17::CreateCoordinators => {
+                if !self.port.service.context.addresses().serves_clients() {
+                    return Err(DataError::ClientsRefused);
+                }
+                self.check_right(TRANSACTIONS_STREAM, |_| Action::Transact)?;
+                Box::pin(async move { server.create_coordinators().await })
+            }
+            RequestV17::Coordinator(key, call) => {
+                self.check_access(ticket, key, |_| match call {
+                    CoordinatorCall::Start { .. } | CoordinatorCall::End { .. } => Action::Transact,
+                    CoordinatorCall::Join { .. } => Action::Administer,
+                    CoordinatorCall::List { .. } => Action::ViewStatus,
+                })?;
+                Box::pin(async move { server.coordinate(key, call, user).await })
+            }
+            RequestV17::Append { claim, request, encoding } => {
+                let (partition, encoding) =
+                    self.check_append(ticket, &request, encoding, payload.len())?;
+                check_transactional(&claim, &request)?;
+                let batch = RecordBatch::from_encoded(
+                    encoding,
+                    payload,
+                    request.records,
+                    request.payload_crc,
+                );
+                server.append(
+                    as_user(claim),
+                    partition,
+                    batch.map_err(batch_refused)?,
+                    options_of(&request),
+                )
+            }
+            RequestV17::Participant(key, mut call) => {
+                self.check_access(ticket, key, |stream| match call {
+                    ParticipantCall::Store { .. } | ParticipantCall::Pending { .. } => {
+                        Action::Consume(stream)
+                    }
+                    ParticipantCall::Open => Action::Describe(stream),
+                    ParticipantCall::End { .. } => Action::Administer,
+                })?;
+                if let ParticipantCall::Store { claim, .. } = &mut call {
+                    *claim = as_user(claim.clone());
+                }
+                Box::pin(async move { server.participate(key, call).await })
+            }
+        };
+        let respond = async move {
+            (work.await.unwrap_or_else(|error| Response::Failed(error).into()), Batches::default())
+        };
+        self.responses.await_later(Pending::Other(ticket, Box::pin(respond)));
+        Ok(())
     }
 
     fn start_transfer(
@@ -476,6 +559,26 @@ impl<'a, C: Connection> Requests<'a, C> {
         self.responses.await_later(Pending::Other(ticket, Box::pin(work)));
         Ok(())
     }
+}
+
+/// Whoever may use the cluster at all may find the transaction coordinators.
+fn right_to_look_up(stream: &str) -> Action<'_> {
+    if stream == TRANSACTIONS_STREAM { Action::FindNodes } else { Action::Describe(stream) }
+}
+
+fn check_transactional(claim: &Claim, request: &AppendRequest) -> Result<(), DataError> {
+    if StreamRole::of(request.partition.stream) != StreamRole::Log {
+        return Err(DataError::Invalid { reason: "a queue takes no part in transactions".into() });
+    }
+    let producer = request.producer.map(|producer| (producer.id, producer.epoch));
+    if producer != Some((claim.producer, claim.epoch.into()))
+        || request.durability != Durability::Committed
+    {
+        let reason =
+            "a transaction's batch names its producer, and waits for the ack quorum".into();
+        return Err(DataError::Invalid { reason });
+    }
+    Ok(())
 }
 
 fn length_of(bytes: &[u8]) -> usize {

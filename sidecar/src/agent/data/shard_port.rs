@@ -127,7 +127,7 @@ impl ShardPort {
         match StreamRole::of(partition.id().stream.0) {
             StreamRole::Log if partition.name().stream.as_str() != KAFKA_GROUPS_STREAM => Ok(()),
             StreamRole::Log | StreamRole::Groups => {
-                refuse("this stream stores consumer groups, and accepts no records")
+                refuse("this stream stores consumer groups or transactions, and accepts no records")
             }
             StreamRole::Queue if encoding.layout == RecordLayout::Opaque => {
                 refuse("a queue does not accept opaque batches")
@@ -222,7 +222,7 @@ async fn read_within(
     let bytes_max = (request.bytes_max as usize).clamp(1, READ_BYTES_MAX);
     let permits = u32::try_from(bytes_max).expect("at most READ_BYTES_MAX");
     let read = Read { bytes_max, ..Read::from(Offset(request.from)) };
-    if request.wait_ms > 0 && read.from >= partition.watermarks().committed {
+    if request.wait_ms > 0 && read.from >= partition.stable_offset() {
         let wait = Wait::UpTo(Duration::from_millis(u64::from(request.wait_ms)).min(READ_WAIT_MAX));
         let answer = partition.read(Read { wait, ..read }).await?;
         let permit = budget.clone().try_acquire_many_owned(permits).ok();

@@ -9,8 +9,7 @@ use openraft::ServerState;
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::state::{
     AnyProposal, Command, Configuration, Creation, DirectoryCommand, OperationId, Outcome,
-    Proposal, QUEUES_LAYOUT, Refusal, SAFEGUARDS_LAYOUT, SafeguardCommand, USERS_LAYOUT,
-    UserCommand, encode,
+    Proposal, QUEUES_LAYOUT, Refusal, SafeguardCommand, USERS_LAYOUT, UserCommand, encode,
 };
 use palisade_sidecar_metadata::status::{Answer, VoterChange, VoterRequest};
 use tokio::sync::Semaphore;
@@ -157,13 +156,14 @@ impl VoterContext {
         }
     }
 
-    /// Proposes a command of layout 9 from any voter, if every voter can read it.
+    /// Proposes a command of layout 9 or 10 from any voter, if every voter can read it.
     pub(crate) async fn propose_safeguard(
         &self,
         command: SafeguardCommand,
         deadline: Duration,
     ) -> Answer {
-        match self.check_layout(SAFEGUARDS_LAYOUT).and_then(|()| self.checked_size(&command)) {
+        match self.check_layout(command.change.layout()).and_then(|()| self.checked_size(&command))
+        {
             Ok(bytes) => self.submit(LeaderRequest::Safeguard { command, bytes }, deadline).await,
             Err(refused) => refused,
         }

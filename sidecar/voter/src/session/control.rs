@@ -9,7 +9,6 @@ use std::sync::atomic::Ordering;
 use futures_util::FutureExt;
 use palisade_sidecar_metadata::net::stream::Stream;
 use palisade_sidecar_metadata::state::{Duty, Epoch, LogPoint, Node, NodeId, StorageId, View};
-use palisade_sidecar_metadata::wire::WireError;
 use palisade_sidecar_metadata::wire::directory::{
     DirectoryAnswer, DirectoryRequest, NodeMessage, VoterMessage,
 };
@@ -21,6 +20,7 @@ use palisade_sidecar_metadata::wire::session::{
 };
 use palisade_sidecar_metadata::wire::version::VERSION_16;
 use palisade_sidecar_metadata::wire::version::Versioned::{V9, V10};
+use palisade_sidecar_metadata::wire::{WIRE_VERSION, WireError};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, watch};
 
@@ -42,7 +42,7 @@ pub(super) async fn serve(
     hello: Hello,
 ) -> Result<(), WireError> {
     let first = NodeMessage::receive(&mut stream, RENEWAL_BYTES_MAX);
-    let mut takes_lists = false;
+    let mut version = WIRE_VERSION;
     let (registration, history, host) = match within(context.timings.lease, first).await? {
         V9(FromNode::Register(registration)) => (registration, None, None),
         V10(DirectoryRequest::Register(registration, history)) => {
@@ -51,8 +51,8 @@ pub(super) async fn serve(
         V10(DirectoryRequest::RegisterOnHost(registration, history, host)) => {
             (registration, Some(history), Some(host))
         }
-        V10(DirectoryRequest::RegisterWithVersion(registration, history, host, version)) => {
-            takes_lists = version >= VERSION_16;
+        V10(DirectoryRequest::RegisterWithVersion(registration, history, host, newest)) => {
+            version = newest;
             (registration, Some(history), Some(host))
         }
         V10(DirectoryRequest::Check(history)) => {
@@ -69,7 +69,8 @@ pub(super) async fn serve(
     if registration.name != hello.name || registration.incarnation != hello.incarnation {
         return Err(WireError::Unexpected { expected: "a registration that matches the hello" });
     }
-    let applicant = Applicant { registration, known_as: hello.node.map(NodeId), history, host };
+    let known_as = hello.node.map(NodeId);
+    let applicant = Applicant { registration, known_as, history, host, version };
     let (run, registered) = match registration::register(&context, &applicant).await {
         Ok(admitted) => admitted,
         Err(refusal) => return refusal.send(&mut stream).await,
@@ -87,8 +88,13 @@ pub(super) async fn serve(
     context.elector().connect(run, Reading::now());
     context.elector_wakeup.notify_one();
     tracing::info!(node = hello.name, incarnation = run.incarnation, "session");
-    let lists = takes_lists.then(SentStreamLists::default);
-    let outcome = run_session(&context, stream, run, since, changes.clone(), requests, lists).await;
+    let lists = (version >= VERSION_16).then(SentStreamLists::default);
+    let outcome = tokio::select! {
+        outcome = run_session(&context, stream, run, since, changes.clone(), requests, lists) => {
+            outcome
+        }
+        never = super::transactions::record_version(&context, run, version) => match never {},
+    };
     // If a newer connection has replaced this one, its end says nothing about the node.
     if context.drop_control(run.node, &changes) {
         context.leases().disconnect(run);

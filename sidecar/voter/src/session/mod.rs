@@ -17,6 +17,7 @@ mod routes;
 mod server;
 mod stamps;
 mod stream_lists;
+mod transactions;
 mod unknown_streams;
 mod users;
 

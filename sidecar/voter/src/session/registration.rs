@@ -15,7 +15,7 @@ use palisade_sidecar_metadata::wire::session::{
     FromVoter, MetadataPoint, NotLeading, Registered, Registration, RegistrationRefusal,
     RenewalOutcome,
 };
-use palisade_sidecar_metadata::wire::version::Versioned;
+use palisade_sidecar_metadata::wire::version::{VERSION_17, Versioned};
 
 use super::lease::{self, micros};
 use super::server::SessionContext;
@@ -34,6 +34,8 @@ pub(super) struct Applicant {
     pub(super) history: Option<DirectoryHistory>,
     /// `None` from a node of an earlier release.
     pub(super) host: Option<String>,
+    /// The node's newest wire version. Releases before version 16 do not say, and count as 9.
+    pub(super) version: u8,
 }
 
 /// Admits the node's incarnation, and returns it with the parameters of its session.
@@ -47,6 +49,7 @@ pub(super) async fn register(
     let history = applicant.history.as_ref().filter(|_| context.role.tracks_directories());
     let registration = &applicant.registration;
     let view = context.role.view();
+    check_version(&view, applicant)?;
     let host = applicant.host.as_deref().filter(|_| context.role.stores_hosts());
     if host.is_none() && applicant.host.as_ref().is_some_and(|host| !host.is_empty()) {
         return Err(refuse_later(
@@ -64,6 +67,8 @@ pub(super) async fn register(
         at.index = at.index.max(propose(context, applicant, history, host, confirmed.term).await?);
     }
     let view = context.role.view();
+    // If the transactions are created after this point, their creation sees this incarnation.
+    check_version(&view, applicant)?;
     let node = view.node_by_name(&registration.name).filter(|_| is_registered_start(&view));
     let (Some(node), Some(cluster)) = (node, view.cluster) else {
         return Err(refuse_later(
@@ -85,6 +90,15 @@ pub(super) async fn register(
 async fn confirm(context: &SessionContext) -> Result<Confirmed, NotLeading> {
     context.role.leader_known(context.timings.lease / 5).await;
     context.confirm().await
+}
+
+/// Refuses a node that could not follow the logs with transactions.
+fn check_version(view: &View, applicant: &Applicant) -> Result<(), NoSession> {
+    if applicant.version < VERSION_17 && view.has_transactions() {
+        let name = applicant.registration.name.clone();
+        return Err(refuse(Refusal::NodeTooOld { name }, Duration::ZERO));
+    }
+    Ok(())
 }
 
 /// Refuses a new process while the registered one may still be running.

@@ -66,6 +66,10 @@ impl View {
     /// Appends partitions to a stream. A stream never shrinks.
     pub(super) fn grow_stream(&mut self, grow: &GrowStream) -> Result<Done, Refusal> {
         let stream = self.existing(grow.stream, grow.expected_version)?;
+        if stream.stores_transactions() {
+            let rule = "the transactions have a fixed number of partitions".into();
+            return Err(Refusal::BadChange { rule });
+        }
         if stream.role() == StreamRole::Groups {
             return Err(Refusal::BadQueue {
                 rule: "the consumer groups of a stream have one partition".into(),

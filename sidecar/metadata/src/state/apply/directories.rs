@@ -29,6 +29,9 @@ impl View {
             DirectoryCommand::ChangeUser(command) => result_of(self.apply_user_command(command)),
             DirectoryCommand::Configure(change) => result_of(self.apply_configuration(change)),
             DirectoryCommand::Safeguard(command) => result_of(self.apply_safeguard(command)),
+            &DirectoryCommand::NoteVersion { node, incarnation, version } => {
+                Ok(self.note_version(node, incarnation, version))
+            }
             DirectoryCommand::NoteStamps(stamps) => {
                 for &(node, incarnation, stamp) in stamps {
                     let run = self.node(node).filter(|node| node.incarnation == incarnation);

@@ -15,6 +15,7 @@ mod replicas;
 mod safeguards;
 mod streams;
 mod tables;
+mod transactions;
 mod users;
 
 use super::any_proposal::AnyProposal;

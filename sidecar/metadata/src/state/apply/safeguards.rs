@@ -12,7 +12,7 @@ use crate::state::safeguards::{Adoption, SafeguardChange, SafeguardCommand};
 use crate::state::{
     CreateStream, Done, Epoch, GROUPS_SUFFIX, LabelChange, LabelTarget, Labelled, NodeId, Outcome,
     PartitionId, Policy, RESTORING_LABEL, Reason, Refusal, Stream, StreamKind, StreamRole,
-    StreamSettings, View, codec,
+    StreamSettings, TRANSACTIONS_STREAM, View, codec,
 };
 
 /// Closes a stream, and matches the checksums of no backup.
@@ -41,8 +41,10 @@ impl View {
         // Even a refused change is in the log, which only a voter with layout 9 can read.
         self.begin_reconciling();
         self.safeguards.get_or_insert_default();
-        if command.change == SafeguardChange::Begin {
-            return Outcome::Done(Done::Nothing);
+        match command.change {
+            SafeguardChange::Begin => return Outcome::Done(Done::Nothing),
+            SafeguardChange::CreateCoordinators => _ = self.begin_versions(),
+            _ => {}
         }
         let encoded = codec::encode(command);
         self.recorded(command.operation, &encoded, |view| (view.safeguard(&command.change), None))
@@ -55,6 +57,7 @@ impl View {
                 self.safeguards.get_or_insert_default().last_backup_ms = Some(began_ms);
                 Ok(Done::Nothing)
             }
+            SafeguardChange::CreateCoordinators => self.create_coordinators(),
             SafeguardChange::Adopt(ref adoption) => self.adopt_stream(adoption),
             SafeguardChange::AcceptLoss { partition, expected_epoch, replica } => {
                 self.continue_from(partition, expected_epoch, replica)
@@ -138,7 +141,11 @@ impl View {
         self.check_create(create)?;
         let grouped =
             create.name.strip_suffix(GROUPS_SUFFIX).and_then(|it| self.stream_by_name(it));
-        if StreamRole::of(uuid.as_u128()) == StreamRole::Groups && grouped.is_none() {
+        let stands_alone = self.versions.is_some() && create.name == TRANSACTIONS_STREAM;
+        if StreamRole::of(uuid.as_u128()) == StreamRole::Groups
+            && grouped.is_none()
+            && !stands_alone
+        {
             return Err(bad_change("consumer groups can be adopted only after their stream"));
         }
         self.tombstone(uuid).map_or(Ok(()), |_| Err(bad_change("this stream has been deleted")))

@@ -202,6 +202,11 @@ impl View {
             return Err(Refusal::StreamNotFound { name: uuid.to_string() });
         };
         check_version(expected, stream.version)?;
+        if stream.stores_transactions() {
+            let rule =
+                "this stream stores the transactions, and open ones would never end without it";
+            return Err(Refusal::BadChange { rule: rule.to_owned() });
+        }
         self.spare_streams.forget(&stream);
         if let Some(groups) = self.groups_of(&stream).map(|groups| groups.uuid) {
             self.delete_stream(groups, None)?;

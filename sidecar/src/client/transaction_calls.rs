@@ -1,0 +1,260 @@
+//! The requests about transactions, as clients, nodes and the tools send them. They have no stable
+//! API.
+
+#![expect(clippy::missing_errors_doc, reason = "internal to the sidecar and its tools")]
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use palisade_engine::transactions::{Decision, Session, TransactionId};
+use palisade_sidecar_metadata::millis::millis;
+use palisade_sidecar_metadata::state::{StreamRole, TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM};
+use palisade_sidecar_metadata::wire::data::{DataError, Response};
+use palisade_sidecar_metadata::wire::encoded::Reply;
+use palisade_sidecar_metadata::wire::session::PartitionKey;
+use palisade_sidecar_metadata::wire::transactions::{
+    Claim, CoordinatorCall, Ended, JoinedPartition, LISTED_MAX, ParticipantCall, RequestV17,
+    ResponseV17, TransactionSummary,
+};
+use tokio::time::{Instant, timeout};
+
+use super::connection::Outgoing;
+use super::data_client::{partition_of, unexpected};
+use super::nodes::closed;
+use super::retry::{Repeat, may_have_executed};
+use super::{ClientError, DataClient};
+
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct TransactionCalls(pub DataClient);
+
+impl TransactionCalls {
+    /// Returns the partition of the coordinators' stream that a transactional id belongs to.
+    #[must_use]
+    pub fn partition_of(name: &str) -> u32 {
+        partition_of(name.as_bytes(), TRANSACTION_PARTITIONS)
+    }
+
+    /// Returns the unfinished transactions, ordered by their ids.
+    pub async fn list(&self) -> Result<Vec<TransactionSummary>, ClientError> {
+        let mut all = Vec::new();
+        match self.0.known_stream_id(TRANSACTIONS_STREAM).await {
+            Ok(id) if StreamRole::of(id) == StreamRole::Groups => {}
+            Ok(_) | Err(ClientError::UnknownStream { .. }) => return Ok(all),
+            Err(error) => return Err(error),
+        }
+        for partition in 0..TRANSACTION_PARTITIONS {
+            let mut next = Some(String::new());
+            while let Some(after) = next {
+                let list = CoordinatorCall::List { after };
+                let ResponseV17::Listed(page) = self.ask_coordinator(partition, list).await? else {
+                    return Err(unexpected("transactions"));
+                };
+                next = page.get(LISTED_MAX - 1).map(|last| last.id.clone());
+                all.extend(page);
+            }
+        }
+        all.sort_unstable_by(|one, other| one.id.cmp(&other.id));
+        Ok(all)
+    }
+
+    /// Returns the transactions that hold back the readers of a partition, each with its first
+    /// offset.
+    pub async fn open_in(
+        &self,
+        stream: &str,
+        partition: u32,
+    ) -> Result<Vec<(TransactionId, u64)>, ClientError> {
+        let ask =
+            self.ask(stream, partition, |key| RequestV17::Participant(key, ParticipantCall::Open));
+        let ResponseV17::Open(open) = ask.await? else { return Err(unexpected("transactions")) };
+        let convert = |(producer, number, first)| (TransactionId::new(producer, number), first);
+        Ok(open.into_iter().map(convert).collect())
+    }
+
+    /// Ends a transaction in one partition of the stream that has this name and id.
+    pub async fn end_in(
+        &self,
+        stream: &str,
+        key: PartitionKey,
+        id: TransactionId,
+        decision: Decision,
+    ) -> Result<(), ClientError> {
+        let end = move |_| RequestV17::Participant(key, ParticipantCall::end(id, decision));
+        self.ask(stream, key.index, end).await.map(drop)
+    }
+
+    pub(super) async fn pending(
+        &self,
+        storage: &str,
+        group: &str,
+    ) -> Result<Vec<u32>, ClientError> {
+        let pending =
+            |key| RequestV17::Participant(key, ParticipantCall::Pending { group: group.into() });
+        match self.ask(storage, 0, pending).await? {
+            ResponseV17::Pending(partitions) => Ok(partitions),
+            _ => Err(unexpected("partitions")),
+        }
+    }
+
+    /// Starts a session. The first one in a cluster creates the coordinators.
+    pub(super) async fn start(
+        &self,
+        name: &str,
+        timeout: Duration,
+    ) -> Result<Session, ClientError> {
+        if !self.0.has_stream(TRANSACTIONS_STREAM).await {
+            let created = self.create_coordinators().await;
+            // The stream may exist although the first lookup has missed it.
+            if created.is_err() && !self.0.has_stream(TRANSACTIONS_STREAM).await {
+                created?;
+            }
+        }
+        let start = CoordinatorCall::Start { name: name.to_owned(), timeout_ms: millis(timeout) };
+        match self.ask_coordinator(Self::partition_of(name), start).await? {
+            ResponseV17::Started { producer, epoch } => Ok(Session::new(producer, epoch)),
+            _ => Err(unexpected("a producer id")),
+        }
+    }
+
+    pub(crate) async fn join(
+        &self,
+        claim: Claim,
+        participants: Vec<JoinedPartition>,
+    ) -> Result<u32, ClientError> {
+        let partition = Self::partition_of(&claim.name);
+        match self.ask_coordinator(partition, CoordinatorCall::Join { claim, participants }).await?
+        {
+            ResponseV17::Joined { number } => Ok(number),
+            _ => Err(unexpected("a transaction's number")),
+        }
+    }
+
+    /// Decides a transaction, and repeats that until it has ended everywhere or the deadline has
+    /// passed. If an attempt to commit may have been executed, any later error is
+    /// [`ClientError::CommitUnknown`].
+    #[inline(never)]
+    pub(super) fn end(
+        &self,
+        claim: Claim,
+        commits: bool,
+    ) -> BoxFuture<'_, Result<Ended, ClientError>> {
+        Box::pin(async move {
+            let partition = Self::partition_of(&claim.name);
+            let end = CoordinatorCall::End { claim, commits };
+            let make = |key| Outgoing::V17(Box::new(RequestV17::Coordinator(key, end.clone())));
+            let mut call = self.0.call(
+                TRANSACTIONS_STREAM,
+                partition,
+                Repeat::Idempotent,
+                Duration::ZERO,
+                Instant::now(),
+            );
+            let mut decided = None;
+            let mut is_unknown = false;
+            let error = loop {
+                let submitted = match call.send(make, (Bytes::new(), 0)).await {
+                    Ok(submitted) => submitted,
+                    Err(error) => break error,
+                };
+                let last = match call.answer(submitted).await.and_then(|it| response_of(it.0)) {
+                    Ok(ResponseV17::Ended(ended)) if ended.unfinished.is_none() => {
+                        return Ok(ended);
+                    }
+                    Ok(ResponseV17::Ended(ended)) => {
+                        decided = Some(ended);
+                        DataError::Busy { retry_after_ms: 50 }.into()
+                    }
+                    Ok(_) => unexpected("a decision"),
+                    Err(error) => error,
+                };
+                is_unknown |= may_have_executed(&last);
+                if let Err(error) = call.recover(last).await {
+                    break error;
+                }
+            };
+            decided.ok_or_else(|| match error {
+                error if commits && is_unknown => {
+                    ClientError::CommitUnknown { cause: Arc::new(error) }
+                }
+                error => error,
+            })
+        })
+    }
+
+    /// Asks one node after another, until one has an answer from the voters.
+    async fn create_coordinators(&self) -> Result<(), ClientError> {
+        let nodes = self.0.nodes();
+        let ask = async |address: String| {
+            let connection =
+                nodes.connection(&address, PartitionKey { stream: 0, index: 0 }).await?;
+            let request = Outgoing::V17(Box::new(RequestV17::CreateCoordinators));
+            if !connection.understands(&request, 0) {
+                return Err(ClientError::NodeTooOld { address });
+            }
+            let submitted = connection.submit(&request, (Bytes::new(), 0), None).await;
+            let mut submitted = submitted.ok_or_else(closed)?;
+            match timeout(nodes.config.deadline, submitted.answer()).await {
+                Ok(answer) => response_of(answer?.0).map(drop),
+                Err(_elapsed) => Err(submitted.unknown()),
+            }
+        };
+        let mut result = Err(closed());
+        for address in nodes.addresses() {
+            result = ask(address).await;
+            if matches!(
+                result,
+                Ok(())
+                    | Err(ClientError::Data(
+                        DataError::TransactionsNotCreated { .. } | DataError::Denied { .. }
+                    ))
+            ) {
+                break;
+            }
+        }
+        result
+    }
+
+    async fn ask_coordinator(
+        &self,
+        partition: u32,
+        call: CoordinatorCall,
+    ) -> Result<ResponseV17, ClientError> {
+        self.ask(TRANSACTIONS_STREAM, partition, |key| RequestV17::Coordinator(key, call.clone()))
+            .await
+    }
+
+    async fn ask(
+        &self,
+        stream: &str,
+        partition: u32,
+        make: impl Fn(PartitionKey) -> RequestV17 + Send + Sync,
+    ) -> Result<ResponseV17, ClientError> {
+        self.ask_boxed(stream, partition, &make).await
+    }
+
+    #[inline(never)]
+    fn ask_boxed<'a>(
+        &'a self,
+        stream: &'a str,
+        partition: u32,
+        make: &'a (dyn Fn(PartitionKey) -> RequestV17 + Send + Sync),
+    ) -> BoxFuture<'a, Result<ResponseV17, ClientError>> {
+        Box::pin(async move {
+            let make = |key| Outgoing::V17(Box::new(make(key)));
+            response_of(
+                self.0.ask_with(stream, partition, make, Bytes::new(), Duration::ZERO).await?.0,
+            )
+        })
+    }
+}
+
+fn response_of(reply: Reply) -> Result<ResponseV17, ClientError> {
+    match reply {
+        Reply::Transaction(response) => Ok(response),
+        Reply::Data(Response::Failed(error)) => Err(error.into()),
+        _ => Err(unexpected("the result of a call on a transaction")),
+    }
+}
