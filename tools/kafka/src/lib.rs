@@ -6,6 +6,7 @@
 //! | `port` | connections, the login, Produce and Fetch | the engine's shards |
 //! | `api` | every other API, each with its messages, rights and handler | the caller's runtime |
 //! | `groups` | the group coordinator, and committed offsets | the same |
+//! | `transactions` | Kafka's terms for the node's transaction coordinators | the same |
 //! | `admin` | topics and configs, through the admin API | the same |
 //! | `cluster` | brokers, topics and leaders, from the node's routing table | |
 //! | `wire` | the encoding | |
@@ -31,6 +32,7 @@ mod provisioner;
 mod stored;
 mod time_search;
 mod topic_pattern;
+mod transactions;
 mod wire;
 
 pub use broker::{Broker, BrokerConfig, StartError};

@@ -5,7 +5,7 @@ use std::error::Error;
 use bytes::Bytes;
 use palisade_engine::compaction::{OpaqueFormat, RecordKey, TOMBSTONE_HEADER};
 use palisade_engine::error::ReadError;
-use palisade_engine::{Offset, Partition, Read, RecordLayout, StoredBatch};
+use palisade_engine::{Isolation, Offset, Partition, Read, RecordLayout, StoredBatch};
 use palisade_kafka_records::{Batch, BatchBuilder};
 
 use crate::wire::ErrorCode;
@@ -39,6 +39,11 @@ pub(crate) fn as_kafka(stored: &StoredBatch) -> Result<Option<(u64, Bytes)>, Err
         builder.push((time.0 / 1000).cast_signed(), record.key(), value, headers);
     }
     Ok(Some((served_at, builder.finish().into())))
+}
+
+/// Converts a request's `isolation_level`. Only 0 asks for uncommitted records.
+pub(crate) fn isolation_of(level: i8) -> Isolation {
+    if level == 0 { Isolation::Raw } else { Isolation::Stable }
 }
 
 /// Reads the batch that has an offset.

@@ -6,9 +6,9 @@ use std::net::TcpStream;
 use palisade_kafka::protocol::{
     CommitPartition, CommitTopic, CreatePartitionsRequest, DeleteGroupsRequest,
     DeleteTopicsRequest, ErrorCode, FindCoordinatorRequest, GroupProtocol, GrowableTopic,
-    HeartbeatRequest, InitProducerIdRequest, JoinGroupRequest, ListGroupsRequest, MemberAssignment,
-    OffsetCommitRequest, OffsetDeletePartition, OffsetDeleteRequest, OffsetDeleteTopic,
-    OffsetFetchRequest, SyncGroupRequest,
+    HeartbeatRequest, JoinGroupRequest, ListGroupsRequest, MemberAssignment, OffsetCommitRequest,
+    OffsetDeletePartition, OffsetDeleteRequest, OffsetDeleteTopic, OffsetFetchRequest,
+    SyncGroupRequest,
 };
 use palisade_sidecar::client::GroupClient;
 use tokio::runtime::Runtime;
@@ -249,17 +249,4 @@ fn members_survive_a_crash_of_their_coordinator() {
     let again = client.call(&SyncGroupRequest { assignments: Vec::new(), ..sync });
     assert_eq!(again.assignment, assignment.assignment);
     assert_eq!(commit(&mut client, &[(0, 1, "")]), [25], "only a member may commit");
-}
-
-#[test]
-fn transactions_are_refused_with_a_message() {
-    let broker = Broker::start(&[]);
-    let mut client = broker.connect();
-
-    let found = client.call(&FindCoordinatorRequest { key: "tx".into(), key_type: 1 });
-    let transactional_id = Some("tx".into());
-    let started = client.call(&InitProducerIdRequest { transactional_id, ..Default::default() });
-
-    assert_eq!([found.error_code.0, started.error_code.0], [53, 53]);
-    assert!(found.error_message.unwrap().contains("does not support transactions"));
 }

@@ -16,3 +16,4 @@ mod pki;
 mod records;
 mod released;
 mod security;
+mod transactions;

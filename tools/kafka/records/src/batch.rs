@@ -40,6 +40,7 @@ const COUNT_AT: usize = 57;
 const CODEC_BITS: u8 = 0x07;
 const APPEND_TIME_BIT: u8 = 0x08;
 const TRANSACTION_BITS: u8 = 0x30;
+const CONTROL_BIT: u8 = 0x20;
 
 /// A batch whose header is consistent.
 #[derive(Clone, Copy, Debug)]
@@ -217,6 +218,12 @@ impl<'a> Batch<'a> {
         self.bytes[ATTRIBUTES_AT + 1] & TRANSACTION_BITS != 0
     }
 
+    /// Returns whether this is a control batch, which only a broker may write.
+    #[must_use]
+    pub fn is_control(&self) -> bool {
+        self.bytes[ATTRIBUTES_AT + 1] & CONTROL_BIT != 0
+    }
+
     /// Returns the producer.
     #[must_use]
     pub fn producer(&self) -> Producer {
@@ -265,7 +272,17 @@ pub fn set_append_time(batch: &mut [u8], time_ms: i64) {
 /// [`Batch`] does not parse it.
 #[must_use]
 pub fn empty_batch(offset: u64, leader_epoch: i32) -> Vec<u8> {
-    let mut batch = BatchBuilder::default().finish_unchecked();
+    placed(BatchBuilder::default().finish_unchecked(), offset, leader_epoch)
+}
+
+/// Returns a control batch that takes one offset, as at the end of a transaction. It names no
+/// producer, so it ends nothing for a consumer.
+#[must_use]
+pub fn end_marker(offset: u64, leader_epoch: i32) -> Vec<u8> {
+    placed(placeholder(), offset, leader_epoch)
+}
+
+fn placed(mut batch: Vec<u8>, offset: u64, leader_epoch: i32) -> Vec<u8> {
     batch[..8].copy_from_slice(&offset.to_be_bytes());
     batch[LENGTH_END..MAGIC_AT].copy_from_slice(&leader_epoch.to_be_bytes());
     batch

@@ -25,7 +25,8 @@ mod record;
 mod tests;
 
 pub use batch::{
-    Batch, HEADER_BYTES, Producer, REWRITTEN_BYTES, empty_batch, placeholder, set_append_time,
+    Batch, HEADER_BYTES, Producer, REWRITTEN_BYTES, empty_batch, end_marker, placeholder,
+    set_append_time,
 };
 pub use builder::BatchBuilder;
 pub use compression::{Compression, RECORDS_BYTES_MAX};

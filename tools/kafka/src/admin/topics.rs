@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use palisade_engine::id::StreamName;
 use palisade_sidecar::RoutingTable;
 use palisade_sidecar::admin::AdminChange;
-use palisade_sidecar::types::GROUPS_SUFFIX;
+use palisade_sidecar::types::{GROUPS_SUFFIX, TRANSACTIONS_STREAM};
 
 use super::{VISIBLE_WAIT, propose};
 use crate::cluster::{COORDINATOR_STREAM, Cluster, has_leaders};
@@ -22,13 +22,14 @@ pub(crate) fn check_name(name: &str) -> Result<(), Failure> {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION
             .because("this broker has none of Kafka's internal topics"));
     }
-    let is_reserved = name == COORDINATOR_STREAM || name.ends_with(GROUPS_SUFFIX);
+    let is_reserved =
+        [COORDINATOR_STREAM, TRANSACTIONS_STREAM].contains(&name) || name.ends_with(GROUPS_SUFFIX);
     if name.len() <= NAME_BYTES_MAX && StreamName::new(name).is_ok() && !is_reserved {
         return Ok(());
     }
     Err(ErrorCode::INVALID_TOPIC_EXCEPTION.because(format!(
         "a topic's name has 1 to {NAME_BYTES_MAX} of the characters a-z A-Z 0-9 . _ - and no \
-         leading dot; {COORDINATOR_STREAM} and *{GROUPS_SUFFIX} are reserved"
+         leading dot; {COORDINATOR_STREAM}, {TRANSACTIONS_STREAM} and *{GROUPS_SUFFIX} are reserved"
     )))
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use palisade_engine::transactions::coordinator::Requester;
 use palisade_sidecar::security::{AUDIT_TARGET, Action, Permissions};
 
 use crate::cluster::Cluster;
@@ -55,6 +56,16 @@ impl Call<'_> {
         }
     }
 
+    /// Names the caller to the coordinator of a transactional id.
+    pub(super) fn requester(&self, name: &str) -> Requester {
+        Requester { name: name.to_owned(), user: self.peer.permissions.transactional_user() }
+    }
+
+    /// Returns whether the caller may see a transactional id that belongs to `user`.
+    pub(super) fn may_see_ids_of(&self, user: &str) -> bool {
+        self.may(Action::ViewStatus) || self.peer.permissions.who() == user
+    }
+
     pub(super) fn may(&self, action: Action<'_>) -> bool {
         self.peer.permissions.check(action).is_ok()
     }
@@ -66,6 +77,7 @@ impl Call<'_> {
                 Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED)
             }
             Action::JoinGroup => Err(ErrorCode::GROUP_AUTHORIZATION_FAILED),
+            Action::Transact => Err(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED),
             _ => Err(ErrorCode::CLUSTER_AUTHORIZATION_FAILED),
         }
     }

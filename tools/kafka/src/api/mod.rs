@@ -7,6 +7,7 @@ mod cluster;
 mod groups;
 mod partitions;
 mod topics;
+mod transactions;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -21,12 +22,16 @@ use self::groups::{
 };
 pub(crate) use self::groups::{describe_groups, join_group, sync_group};
 use self::partitions::{
-    alter_partition_reassignments, delete_records, elect_leaders, init_producer_id, list_offsets,
+    alter_partition_reassignments, delete_records, elect_leaders, list_offsets,
     list_partition_reassignments, offset_for_leader_epoch,
 };
 use self::topics::{
     alter_configs, create_partitions, create_topics, delete_topics, describe_configs,
     incremental_alter_configs,
+};
+use self::transactions::{
+    add_offsets_to_txn, add_partitions_to_txn, describe_producers, describe_transactions, end_txn,
+    init_producer_id, list_transactions, txn_offset_commit,
 };
 use crate::port::{fetch, login, produce};
 use crate::wire::{Api, DecodeError, Decoder, Encoder, ErrorCode, Failure, Header, Reply, Request};
@@ -102,6 +107,8 @@ serve! {
         login::SaslAuthenticateRequest,
     ],
     on_runtime: [
+        add_offsets_to_txn::AddOffsetsToTxnRequest,
+        add_partitions_to_txn::AddPartitionsToTxnRequest,
         alter_configs::AlterConfigsRequest,
         alter_partition_reassignments::AlterPartitionReassignmentsRequest,
         consumer_group_describe::ConsumerGroupDescribeRequest,
@@ -118,8 +125,11 @@ serve! {
         describe_configs::DescribeConfigsRequest,
         describe_groups::DescribeGroupsRequest,
         describe_log_dirs::DescribeLogDirsRequest,
+        describe_producers::DescribeProducersRequest,
         describe_quorum::DescribeQuorumRequest,
+        describe_transactions::DescribeTransactionsRequest,
         elect_leaders::ElectLeadersRequest,
+        end_txn::EndTxnRequest,
         find_coordinator::FindCoordinatorRequest,
         heartbeat::HeartbeatRequest,
         incremental_alter_configs::IncrementalAlterConfigsRequest,
@@ -129,11 +139,13 @@ serve! {
         list_groups::ListGroupsRequest,
         list_offsets::ListOffsetsRequest,
         list_partition_reassignments::ListPartitionReassignmentsRequest,
+        list_transactions::ListTransactionsRequest,
         metadata::MetadataRequest,
         offset_commit::OffsetCommitRequest,
         offset_delete::OffsetDeleteRequest,
         offset_fetch::OffsetFetchRequest,
         offset_for_leader_epoch::OffsetForLeaderEpochRequest,
         sync_group::SyncGroupRequest,
+        txn_offset_commit::TxnOffsetCommitRequest,
     ],
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
+use super::positions::Committer;
 use super::positions::Offsets;
 use super::usage::{Retention, Usage};
 use super::{Group, GroupName, Groups};
@@ -64,7 +65,7 @@ async fn expire(
             && let Some(topic) = topic(&groups.cluster.table(), topic_name)
         {
             let deletions = each(offsets.keys(), |index| (*index, None));
-            groups.positions.store(name, topic, deletions, order, None).await?;
+            groups.positions.store(name, topic, deletions, order, Committer::Operator).await?;
             tracing::info!(group = name.id(), topic.name, "the offsets of a group have expired");
         }
     }

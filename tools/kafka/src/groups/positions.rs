@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::stream::{self, Stream, StreamExt, TryStreamExt};
+use palisade_sidecar::agent::Claim;
 use palisade_sidecar::client::{
     ClientError, CommitOrder, DataClient, DataError, GroupClient, StoredOffset,
 };
@@ -17,6 +18,7 @@ use super::name::GroupName;
 use crate::admin::VISIBLE_WAIT;
 use crate::cluster::{Cluster, is_topic, partition_of, topic};
 use crate::consumer_session::ConsumerSession;
+use crate::transactions::refusal_of;
 use crate::wire::ErrorCode;
 
 /// The most topics that one request works on at a time.
@@ -33,6 +35,17 @@ pub(crate) type Offsets = BTreeMap<u32, StoredOffset>;
 
 /// A partition, with its new offset, `None` to delete its offset, or the reason for no change.
 pub(crate) type Change = (i32, Result<Option<StoredOffset>, ErrorCode>);
+
+/// Who changes offsets.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Committer<'a> {
+    /// The change always applies.
+    Operator,
+    /// The change is refused if the consumer may still count lost or deleted records.
+    Member(&'a ConsumerSession),
+    /// The change waits for the end of the transaction.
+    Transaction(&'a Claim),
+}
 
 #[derive(Debug)]
 pub(crate) struct Positions {
@@ -96,7 +109,7 @@ impl Positions {
         topic_name: &str,
         changes: Vec<Change>,
         order: CommitOrder,
-        member: Option<&ConsumerSession>,
+        committer: Committer<'_>,
     ) -> Vec<(i32, ErrorCode)> {
         let table = self.cluster.table();
         let mut valid = Vec::new();
@@ -107,7 +120,7 @@ impl Positions {
             results.push((index, found.and_then(|(_, at)| change.map(|it| valid.push((at, it))))));
         }
         let stored = match stream.filter(|_| !valid.is_empty()) {
-            Some(stream) => self.store(group, stream, valid, order, member).await,
+            Some(stream) => self.store(group, stream, valid, order, committer).await,
             None => Ok(()),
         };
         results.into_iter().map(|(index, it)| (index, ErrorCode::of(&it.and(stored)))).collect()
@@ -115,7 +128,7 @@ impl Positions {
 
     /// Sets offsets in one topic atomically. `None` deletes one.
     ///
-    /// A `member` that may still count lost or deleted records is told that its generation has
+    /// A member that may still count lost or deleted records is told that its generation has
     /// ended. It then joins again, and fetches the committed offsets.
     pub(crate) async fn store(
         &self,
@@ -123,21 +136,26 @@ impl Positions {
         topic: &StreamRoute,
         offsets: Vec<(u32, Option<StoredOffset>)>,
         order: CommitOrder,
-        member: Option<&ConsumerSession>,
+        committer: Committer<'_>,
     ) -> Result<(), ErrorCode> {
-        if member.is_some_and(|session| session.has_offsets_of_predecessor(topic)) {
+        if matches!(committer, Committer::Member(it) if it.has_offsets_of_predecessor(topic)) {
             return Err(ErrorCode::ILLEGAL_GENERATION);
         }
         let removes = offsets.iter().any(|(_, offset)| offset.is_none());
         let storing = async {
             self.prepare(topic).await?;
-            in_session(self.client(topic).in_order(order), member)
-                .store(group.as_str(), offsets)
-                .await
+            let client = self.client(topic).in_order(order);
+            let client = match committer {
+                Committer::Operator => client,
+                Committer::Member(session) => client.in_session(session.id()),
+                Committer::Transaction(claim) => client.with_claim(claim.clone()),
+            };
+            client.store(group.as_str(), offsets).await
         };
         let stored = storing.await;
         self.directory().note_change(&topic.name, group, removes, self.cluster.now());
         stored.map_err(|error| match error {
+            ClientError::Data(error) if let Some(code) = refusal_of(&error) => code,
             ClientError::Data(DataError::Invalid { .. }) => {
                 failed(&error, ErrorCode::INVALID_COMMIT_OFFSET_SIZE)
             }
@@ -182,6 +200,24 @@ impl Positions {
         };
         let mut all = self.for_each(topics, load).await?;
         all.retain(|_, offsets| !offsets.is_empty());
+        Ok(all)
+    }
+
+    /// Returns the partitions of each topic in which an offset waits for its transaction.
+    pub(crate) async fn pending(
+        &self,
+        group: &GroupName,
+        topics: Vec<String>,
+    ) -> Result<BTreeMap<String, Vec<u32>>, ErrorCode> {
+        let ask = |client: GroupClient| async move {
+            match client.pending(group.as_str()).await {
+                // A cluster with such a node has no transactions.
+                Err(ClientError::NodeTooOld { .. }) => Ok(Vec::new()),
+                pending => pending,
+            }
+        };
+        let mut all = self.for_each(topics, ask).await?;
+        all.retain(|_, partitions| !partitions.is_empty());
         Ok(all)
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use palisade_engine::error::ReadError;
 use palisade_engine::{Epoch, Offset, Partition, ReadAnswer, StoredBatch, Subscription};
-use palisade_kafka_records::{Batch, Compression, REWRITTEN_BYTES};
+use palisade_kafka_records::{Batch, Compression, REWRITTEN_BYTES, end_marker};
 
 use super::fetch::FetchedPartition;
 use super::shard::FetchedBytes;
@@ -52,9 +52,10 @@ pub(super) struct Cursor {
     confirmed_at: Option<Duration>,
     /// The offset after the batches that were sent or are in `parts`.
     next: Offset,
-    /// The offset at which the backlog begins. Compaction has removed all records from `next` to
-    /// it.
+    /// The offset at which the backlog begins. The offsets from `next` to it have no records.
     backlog_start: Offset,
+    /// The last batch that was sent belongs to a transaction.
+    is_after_transaction: bool,
     /// The epoch of the offset before `backlog_start`.
     last_epoch: Epoch,
     /// The log start that the client was last told.
@@ -78,6 +79,7 @@ impl Cursor {
             confirmed_at: None,
             next: Offset::ZERO,
             backlog_start: Offset::ZERO,
+            is_after_transaction: false,
             last_epoch: Epoch::NONE,
             told_start: None,
             backlog: VecDeque::new(),
@@ -246,12 +248,21 @@ impl Cursor {
                     self.serve(Bytes::copy_from_slice(&prefix), room);
                     self.serve(batch.slice(REWRITTEN_BYTES..), room);
                     self.next = end;
+                    self.is_after_transaction = parsed.is_transactional();
                 }
             }
             self.backlog_bytes -= bytes;
             self.backlog_start = next;
             self.last_epoch = epoch;
             self.backlog.pop_front();
+        }
+        // The end of a transaction goes with its records, which saves the client a request.
+        if self.is_after_transaction && self.backlog.is_empty() && self.next < self.backlog_start {
+            let marker = end_marker(self.backlog_start.0 - 1, leader_epoch::of(self.last_epoch));
+            if self.has_room(room, marker.len()) {
+                self.serve(marker.into(), room);
+                self.next = self.backlog_start;
+            }
         }
         Ok(())
     }
@@ -316,11 +327,14 @@ impl Cursor {
         {
             return FetchedPartition { error_code, ..response };
         }
-        let watermarks = self.partition().expect("it has not failed").watermarks();
+        let partition = self.partition().expect("it has not failed");
+        // It is read first, so that it cannot have passed the high watermark.
+        let stable = partition.stable_offset();
+        let watermarks = partition.watermarks();
         self.told_start = Some(watermarks.log_start);
         FetchedPartition {
             high_watermark: watermarks.committed.0.cast_signed(),
-            last_stable_offset: watermarks.committed.0.cast_signed(),
+            last_stable_offset: stable.0.cast_signed(),
             log_start_offset: watermarks.log_start.0.cast_signed(),
             records: Records(parts),
             ..response

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
-use palisade_engine::{Delivery, ShardIndex, Subscription};
+use palisade_engine::{Delivery, Isolation, ShardIndex, Subscription};
 use palisade_sidecar::security::{Action, Caller};
 
 use super::connection::only_shard;
@@ -17,6 +17,7 @@ use super::fetch_cursor::{Cursor, Room};
 use super::leader_hints::LeaderHints;
 use crate::cluster::topic_key::TopicKey;
 use crate::cluster::{CONFIRMATIONS_MAX, Cluster};
+use crate::stored::isolation_of;
 use crate::wire::ErrorCode;
 
 /// The most partitions that a connection remembers, counting one more for each 64 bytes of topic
@@ -53,6 +54,7 @@ pub(super) struct FetchSession {
     pub(super) subscription: Subscription,
     topics: HashMap<TopicKey, Topic>,
     uses_topic_ids: bool,
+    isolation: Isolation,
     name_bytes: usize,
     /// Indexed by token.
     entries: Vec<Entry>,
@@ -93,9 +95,11 @@ impl FetchSession {
         let table = cluster.table();
         let mut changed = Vec::new();
         let may_read = |name: &str| caller.check(Action::Consume(name)).is_ok();
+        let isolation = isolation_of(request.isolation_level);
+        let is_other_isolation = std::mem::replace(&mut self.isolation, isolation) != isolation;
         for (key, known) in &mut self.topics {
             let access = key.find_allowed(&table, may_read).map(|topic| topic.id);
-            if std::mem::replace(&mut known.access, access) != access {
+            if std::mem::replace(&mut known.access, access) != access || is_other_isolation {
                 changed.extend(known.tokens.values().copied());
             }
         }
@@ -113,7 +117,9 @@ impl FetchSession {
         for token in &self.answered {
             let cursor = &mut self.entries[*token].cursor;
             let serve = |key: &TopicKey, index| {
-                cluster.served(table.stream_by_id(self.topics[key].access?), index)
+                let (partition, epoch) =
+                    cluster.served(table.stream_by_id(self.topics[key].access?), index)?;
+                Ok((partition.with_isolation(isolation), epoch))
             };
             cursor.seek(&mut self.subscription, serve);
         }

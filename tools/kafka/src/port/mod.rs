@@ -12,6 +12,7 @@ pub(crate) mod produce;
 mod produce_rules;
 mod request_buffers;
 mod shard;
+mod tickets;
 mod trailing_gap;
 
 use std::io::ErrorKind;

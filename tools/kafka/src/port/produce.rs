@@ -5,25 +5,29 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use palisade_engine::error::AppendError;
+use palisade_engine::transactions::Session;
 use palisade_engine::{
     AppendOptions, AppendQueue, Appended, Appender, Durability, Partition, Producer, RecordBatch,
     Sequences, ShardIndex, WallTime,
 };
 use palisade_kafka_records::{Batch, Compression, set_append_time};
+use palisade_sidecar::agent::Claim;
 use palisade_sidecar::security::{Action, Caller};
 
 use super::connection::only_shard;
 use super::leader_hints::LeaderHints;
 use super::produce_rules::{ProduceRules, Refusal, invalid};
 use super::shard::Shard;
+use super::tickets::{Target, Tickets, joining_of};
 use crate::cluster::listener::Listener;
-use crate::cluster::{Endpoint, Leader, millis, topic};
+use crate::cluster::{Cluster, Endpoint, Leader, millis, topic};
 use crate::lists::each;
+use crate::transactions::session_of;
 use crate::wire::{ErrorCode, Failure, Records, api, messages};
 
 // Older librdkafka compresses only if version 0 is advertised. Its message format is refused.
 api! {
-    Produce = 0, versions 0..=11, flexible since 9;
+    Produce = 0, versions 0..=12, flexible since 9;
     ProduceRequest => ProduceResponse
 }
 
@@ -71,6 +75,8 @@ messages! {
 const FORMAT_2_SINCE: i16 = 3;
 const ZSTD_SINCE: i16 = 7;
 
+const NOT_LEADING: &str = "this broker does not lead such a partition";
+
 const TIMEOUT_MIN: Duration = Duration::from_millis(100);
 
 /// The most bad records that one response names. A small compressed batch may have millions.
@@ -81,11 +87,16 @@ const PIPELINE_TIME: Duration = Duration::from_secs(1);
 
 /// The ordered writers of one connection, by topic and partition.
 #[derive(Default)]
-pub(super) struct Writers(HashMap<(String, i32), Writer>);
+pub(super) struct Writers {
+    by_partition: HashMap<(String, i32), Writer>,
+    tickets: Tickets,
+}
 
 #[derive(Default)]
 struct Writer {
     appender: Option<(Partition, Appender)>,
+    /// The [ticket](Target::ticket) of the appender.
+    ticket: Option<u64>,
     /// The producer that has last sent sequence number 0, and the time.
     first_batch: Option<(u64, Duration)>,
 }
@@ -103,6 +114,8 @@ struct Checked {
     batch: RecordBatch,
     options: AppendOptions,
     log_append_time_ms: i64,
+    /// The producer's session, if the batch belongs to a transaction.
+    session: Option<Session>,
 }
 
 struct Submitted {
@@ -136,6 +149,11 @@ impl Writers {
         let mut queue = AppendQueue::new();
         let table = cluster.table();
         let mut named_max = NAMED_RECORDS_MAX;
+        let mut without_ticket = HashMap::new();
+        if let Some((claim, partitions)) = claim_of(cluster, caller, &request, version) {
+            let renewing = Box::pin(self.tickets.renew(cluster, claim, partitions));
+            without_ticket = renewing.await;
+        }
         for data in request.topic_data {
             let stream = topic(&table, &data.name);
             let rules = ProduceRules::of(stream, now_ms(shard));
@@ -148,12 +166,28 @@ impl Writers {
                         .map_err(|error| ErrorCode::TOPIC_AUTHORIZATION_FAILED.because(error))?;
                     let bytes = records.0.pop().unwrap_or_default();
                     let checked = check(shard, &rules, bytes, terms, named_max).await?;
-                    let writer = self.writer(data.name.clone(), index, cluster.now());
+                    if checked.session.is_some() && request.transactional_id.is_none() {
+                        let rule = "a transaction's batch needs a transactional id";
+                        return Err(ErrorCode::INVALID_RECORD.because(rule).into());
+                    }
                     let served = cluster.served(stream, index).and_then(|(partition, _)| {
                         let is_leading = !cluster.is_unconfirmed(&partition);
                         is_leading.then_some(partition).ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)
                     });
-                    let submitting = writer.submit(&mut queue, served, checked, cluster.now());
+                    let served = served.map_err(|code| code.because(NOT_LEADING));
+                    let target = served.and_then(|partition| match checked.session {
+                        None => Ok(Target { partition, ticket: None }),
+                        Some(session) => {
+                            self.tickets.target(partition.id(), session).ok_or_else(|| {
+                                // Without a reason, the leadership has changed during this request.
+                                let retry =
+                                    || ErrorCode::NOT_LEADER_OR_FOLLOWER.because(NOT_LEADING);
+                                without_ticket.remove(&partition.id()).unwrap_or_else(retry)
+                            })
+                        }
+                    });
+                    let writer = self.writer(data.name.clone(), index, cluster.now());
+                    let submitting = writer.submit(&mut queue, target, checked, cluster.now());
                     Ok(shard.within(timeout, submitting).await.ok_or_else(timed_out)??)
                 };
                 let result: Result<_, Refusal> = submitting.await;
@@ -167,13 +201,14 @@ impl Writers {
 
     fn writer(&mut self, topic: String, index: i32, now: Duration) -> &mut Writer {
         let key = (topic, index);
-        if self.0.len() == self.0.capacity() && !self.0.contains_key(&key) {
+        let writers = &mut self.by_partition;
+        if writers.len() == writers.capacity() && !writers.contains_key(&key) {
             let is_open = |(partition, _): &(Partition, _)| !partition.is_closed();
-            self.0.retain(|_, it| {
+            writers.retain(|_, it| {
                 it.appender.as_ref().is_some_and(is_open) || it.opener(now).is_some()
             });
         }
-        self.0.entry(key).or_default()
+        writers.entry(key).or_default()
     }
 }
 
@@ -186,17 +221,24 @@ impl Writer {
     async fn submit(
         &mut self,
         queue: &mut AppendQueue,
-        served: Result<Partition, ErrorCode>,
-        Checked { batch, options, log_append_time_ms }: Checked,
+        target: Result<Target, Failure>,
+        Checked { batch, options, log_append_time_ms, .. }: Checked,
         now: Duration,
     ) -> Result<Submitted, Failure> {
         let Producer { id, sequence, .. } = options.producer;
         if id != 0 && sequence == 0 {
             self.first_batch = Some((id, now));
         }
-        let previous = self.appender.take();
-        let partition =
-            served.map_err(|code| code.because("this broker does not lead such a partition"))?;
+        let mut previous = self.appender.take();
+        let Target { partition, ticket } = target?;
+        let new_appender = || partition.clone().with_sequences(Sequences::CountRecords).appender();
+        if std::mem::replace(&mut self.ticket, ticket) != ticket
+            && let Some((known, mut appender)) = previous.take()
+            && appender.flush().await.is_ok()
+        {
+            // The next transaction continues an order that has not failed.
+            previous = Some((known, new_appender()));
+        }
         if options.durability == Durability::Committed && partition.lacks_quorum() {
             return Err(ErrorCode::NOT_ENOUGH_REPLICAS.because("too few replicas are reachable"));
         }
@@ -215,7 +257,7 @@ impl Writer {
         if sequence != 0 && self.opener(now) == Some(id) {
             return Err(append_failed(AppendError::EarlierFailed));
         }
-        let mut appender = partition.clone().with_sequences(Sequences::CountRecords).appender();
+        let mut appender = new_appender();
         let submitted = queue.append_in_order(token as u64, &mut appender, batch, options).await;
         submitted.map_err(append_failed)?;
         self.appender = Some((partition.clone(), appender));
@@ -252,6 +294,12 @@ async fn check(
     let batch = Batch::parse(&bytes).map_err(invalid)?;
     let count = batch.count();
     let producer = producer_of(&batch)?;
+    let session = transactional_session(&batch)?;
+    if session.is_some() && durability != Durability::Committed {
+        return Err(ErrorCode::INVALID_REQUIRED_ACKS
+            .because("a transaction needs acks=all")
+            .into());
+    }
     let mut timestamp = match batch.compression() {
         Compression::None => rules.validate(&batch, named_max)?,
         Compression::Zstd if terms.version < ZSTD_SINCE => {
@@ -278,13 +326,48 @@ async fn check(
     let options = AppendOptions { durability, producer, client_time, ..AppendOptions::default() };
     let batch = RecordBatch::opaque(bytes, count);
     let batch = batch.map_err(|error| ErrorCode::MESSAGE_TOO_LARGE.because(error))?;
-    Ok(Checked { batch, options, log_append_time_ms })
+    Ok(Checked { batch, options, log_append_time_ms, session })
+}
+
+/// Returns the transaction of a request, and the partitions that need a ticket for it.
+fn claim_of(
+    cluster: &Cluster,
+    caller: &Caller,
+    request: &ProduceRequest,
+    version: i16,
+) -> Option<(Claim, Vec<Partition>)> {
+    let name = request.transactional_id.clone()?;
+    let table = cluster.table();
+    let mut session = None;
+    let mut partitions = Vec::new();
+    let allowed = |data: &&TopicProduceData| caller.check(Action::Produce(&data.name)).is_ok();
+    for data in request.topic_data.iter().filter(allowed) {
+        for PartitionProduceData { index, records } in &data.partition_data {
+            // A batch that is skipped here is refused later.
+            if let Some(Ok(batch)) = records.0.last().map(|bytes| Batch::parse(bytes))
+                && let Ok(Some(own)) = transactional_session(&batch)
+                && *session.get_or_insert(own) == own
+                && let Ok((partition, _)) = cluster.served(topic(&table, &data.name), *index)
+            {
+                partitions.push(partition);
+            }
+        }
+    }
+    let user = caller.permissions().transactional_user();
+    Some((Claim::new(name, user, session?, joining_of(version)), partitions))
+}
+
+fn transactional_session(batch: &Batch<'_>) -> Result<Option<Session>, Failure> {
+    let invalid = |rule| ErrorCode::INVALID_RECORD.because(rule);
+    if batch.is_control() {
+        return Err(invalid("only a broker writes control batches"));
+    }
+    let producer = batch.producer();
+    let session = batch.is_transactional().then(|| session_of(producer.id, producer.epoch));
+    session.transpose().or(Err(invalid("a transaction's batch needs a producer id and epoch")))
 }
 
 fn producer_of(batch: &Batch<'_>) -> Result<Producer, Failure> {
-    if batch.is_transactional() {
-        return Err(ErrorCode::INVALID_RECORD.because("transactions are not supported"));
-    }
     let producer = batch.producer();
     let Ok(id) = u64::try_from(producer.id) else { return Ok(Producer::default()) };
     match (u32::try_from(producer.epoch), u64::try_from(producer.sequence)) {
@@ -397,7 +480,7 @@ mod tests {
         let producer = Producer { id: 7, epoch: 0, sequence };
         let options = AppendOptions { producer, ..AppendOptions::default() };
         let batch = RecordBatch::opaque("records".into(), 2).unwrap();
-        Checked { batch, options, log_append_time_ms: -1 }
+        Checked { batch, options, log_append_time_ms: -1, session: None }
     }
 
     #[tokio::test]
@@ -408,14 +491,15 @@ mod tests {
         let mut writer = Writer::default();
         let mut queue = AppendQueue::new();
         let now = Duration::ZERO;
+        let target = || Ok(Target { partition: log.clone(), ticket: None });
         let not_leader = ErrorCode::NOT_LEADER_OR_FOLLOWER;
 
-        assert!(writer.submit(&mut queue, Err(not_leader), batch(0), now).await.is_err());
-        let second = writer.submit(&mut queue, Ok(log.clone()), batch(2), now).await;
+        assert!(writer.submit(&mut queue, Err(not_leader.into()), batch(0), now).await.is_err());
+        let second = writer.submit(&mut queue, target(), batch(2), now).await;
 
         assert_eq!(second.err().map(|failure| failure.code), Some(not_leader));
         for sequence in [0, 2] {
-            writer.submit(&mut queue, Ok(log.clone()), batch(sequence), now).await.unwrap();
+            writer.submit(&mut queue, target(), batch(sequence), now).await.unwrap();
             assert_eq!(queue.next().await.remove(0).1.unwrap().base_offset, Offset(sequence));
         }
         engine.close().await.unwrap();

@@ -1,16 +1,20 @@
-//! Moves a consumer past offsets that compaction has emptied, when no record follows them yet.
+//! Moves a consumer past offsets without records, when no record follows them yet.
 //!
 //! Clients continue after the last offset of a batch, even if they skip all of its records. So the
 //! consumer gets the last batch before the gap again, stretched over the gap. An empty batch is the
 //! last resort, because segmentio/kafka-go goes back to offset 1 after one. A control batch would
-//! be worse: that client delivers it as a record.
+//! be worse: that client delivers it as a record. So only a transaction is followed by one, as it
+//! is in Kafka.
 
 use bytes::Bytes;
 use palisade_engine::{Offset, Partition};
-use palisade_kafka_records::{Batch, Compression, REWRITTEN_BYTES, empty_batch};
+use palisade_kafka_records::{Batch, Compression, REWRITTEN_BYTES, empty_batch, end_marker};
 
 use crate::stored::{as_kafka, batch_at};
 use crate::wire::ErrorCode;
+
+/// The most gaps that one search for the last batch passes.
+const GAPS_MAX: usize = 256;
 
 /// Returns a batch that ends at `end`, and has no record from `start` on.
 pub(super) async fn batch_over_gap(
@@ -21,11 +25,19 @@ pub(super) async fn batch_over_gap(
     allows_zstd: bool,
 ) -> Result<Bytes, ErrorCode> {
     let mut before = start;
+    let mut gaps = 0..GAPS_MAX;
     while before > partition.watermarks().log_start
         && let Some(stored) = batch_at(partition, Offset(before.0 - 1)).await?
     {
+        // Compaction joins its gaps, so such a run consists of aborted batches.
+        if gaps.next().is_none() {
+            return Ok(end_marker(end.0 - 1, leader_epoch).into());
+        }
         if let Some((base, bytes)) = as_kafka(&stored)? {
             let batch = Batch::parse_compacted(&bytes).expect("it is valid");
+            if batch.is_transactional() {
+                return Ok(end_marker(end.0 - 1, leader_epoch).into());
+            }
             let is_readable = allows_zstd || batch.compression() != Compression::Zstd;
             let span = i32::try_from(end.0 - base).ok().filter(|_| is_readable);
             let Some(span) = span else { break };

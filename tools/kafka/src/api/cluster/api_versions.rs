@@ -4,8 +4,10 @@ use crate::api::SERVED;
 use crate::lists::each;
 use crate::wire::{API_VERSIONS_KEY, ErrorCode, Header, Reply, api, messages};
 
-/// Level 1 of this feature stands for the consumer groups of KIP-848.
-const GROUP_FEATURE: &str = "group.version";
+/// These levels stand for the consumer groups of KIP-848, and the transactions of KIP-890.
+const FEATURES: [(&str, i16); 2] = [("group.version", 1), ("transaction.version", 2)];
+/// A client believes the broker with the highest epoch, so it rises with each change of the list.
+const FEATURES_EPOCH: i64 = 1;
 
 api! {
     ApiVersions = API_VERSIONS_KEY, versions 0..=4, flexible since 3;
@@ -44,7 +46,6 @@ messages! {
 
 /// A client whose version is too new gets the list too, so that it can choose another.
 pub(crate) fn answer(header: &Header) -> Reply {
-    let name = || GROUP_FEATURE.to_owned();
     header.respond(&ApiVersionsResponse {
         error_code: ErrorCode::of(&header.api.ok_or(ErrorCode::UNSUPPORTED_VERSION)),
         api_keys: each(SERVED, |api| ApiVersion {
@@ -53,12 +54,16 @@ pub(crate) fn answer(header: &Header) -> Reply {
             max_version: *api.versions.end(),
         }),
         throttle_time_ms: 0,
-        supported_features: vec![SupportedFeature { name: name(), min_version: 1, max_version: 1 }],
-        finalized_features_epoch: 0,
-        finalized_features: vec![FinalizedFeature {
-            name: name(),
-            max_version_level: 1,
-            min_version_level: 1,
-        }],
+        supported_features: each(FEATURES, |(name, level)| SupportedFeature {
+            name: name.to_owned(),
+            min_version: level,
+            max_version: level,
+        }),
+        finalized_features_epoch: FEATURES_EPOCH,
+        finalized_features: each(FEATURES, |(name, level)| FinalizedFeature {
+            name: name.to_owned(),
+            max_version_level: level,
+            min_version_level: level,
+        }),
     })
 }

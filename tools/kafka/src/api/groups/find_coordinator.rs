@@ -1,11 +1,13 @@
-//! FindCoordinator: the broker that coordinates each group.
+//! FindCoordinator: the broker that coordinates each group or transactional id.
 
+use palisade_sidecar::client::TransactionCalls;
 use palisade_sidecar::security::Action;
 
 use crate::api::{Call, Handler};
 use crate::cluster::{COORDINATOR_STREAM, Endpoint};
 use crate::groups::{GroupName, PARTITIONS};
 use crate::lists::each;
+use crate::transactions;
 use crate::wire::{ErrorCode, Failure, api, messages};
 
 /// The types of keys.
@@ -44,7 +46,11 @@ messages! {
 
 impl Handler for FindCoordinatorRequest {
     fn authorize(&self, call: &Call<'_>) -> Result<(), ErrorCode> {
-        call.require_or_view(Action::JoinGroup)
+        call.require_or_view(if self.key_type == TRANSACTION {
+            Action::Transact
+        } else {
+            Action::JoinGroup
+        })
     }
 
     fn refuse(&self, failure: &Failure) -> FindCoordinatorResponse {
@@ -52,26 +58,36 @@ impl Handler for FindCoordinatorRequest {
     }
 
     async fn answer(&self, call: &Call<'_>) -> Result<FindCoordinatorResponse, Failure> {
-        match self.key_type {
-            GROUP => {}
-            // Clients give up at once after this code. They retry most others until a timeout.
-            TRANSACTION => {
-                let code = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
-                return Err(code.because("this broker does not support transactions"));
-            }
-            _ => return Err(ErrorCode::INVALID_REQUEST.because("only groups have coordinators")),
-        }
         let code = ErrorCode::COORDINATOR_NOT_AVAILABLE;
-        let electing = || code.because("the group's coordinator is being elected");
-        call.groups.create_coordinators().await.map_err(|failure| code.because(failure.message))?;
         let cluster = call.cluster;
-        let table = call.cluster.table();
-        let stream = table.stream(COORDINATOR_STREAM).ok_or_else(electing)?;
+        match self.key_type {
+            GROUP => {
+                call.groups.create_coordinators().await.map_err(|it| code.because(it.message))?
+            }
+            TRANSACTION if call.may(Action::Transact) => {
+                transactions::create_coordinators(cluster).await?;
+            }
+            TRANSACTION => {}
+            _ => {
+                let rule = "only groups and transactions have coordinators";
+                return Err(ErrorCode::INVALID_REQUEST.because(rule));
+            }
+        }
+        let electing = || code.because("the coordinator is being elected");
+        let table = cluster.table();
+        let is_group = self.key_type == GROUP;
+        let stream =
+            if is_group { table.stream(COORDINATOR_STREAM) } else { transactions::stream(&table) };
+        let stream = stream.ok_or_else(electing)?;
         cluster.find_successors(&table, &[stream]).await;
         Ok(self.response(|id| {
-            let name =
-                GroupName::of(id).map_err(|code| code.because("the group id is too long"))?;
-            let leader = cluster.leader(stream, name.partition(PARTITIONS));
+            let partition = if is_group {
+                let name = GroupName::of(id);
+                name.map_err(|code| code.because("the group id is too long"))?.partition(PARTITIONS)
+            } else {
+                TransactionCalls::partition_of(id)
+            };
+            let leader = cluster.leader(stream, partition);
             let node = leader.and_then(|it| table.node(it.leader_id.cast_unsigned()));
             node.and_then(|node| cluster.broker(node, &call.peer.listener)).ok_or_else(electing)
         }))

@@ -9,7 +9,7 @@ use palisade_sidecar::security::Action;
 use crate::api::{Call, Handler};
 use crate::cluster::topic;
 use crate::groups::consumer::TopicPartition;
-use crate::groups::positions::{Change, TOPICS_AT_ONCE};
+use crate::groups::positions::{Change, Committer, TOPICS_AT_ONCE};
 use crate::groups::{Caller, Group, GroupName};
 use crate::lists::{each, in_parallel};
 use crate::wire::{ErrorCode, Failure, api, messages};
@@ -61,12 +61,7 @@ impl Handler for OffsetCommitRequest {
     }
 
     fn refuse(&self, failure: &Failure) -> OffsetCommitResponse {
-        let topics = each(&self.topics, |asked| {
-            TopicResult::new(
-                &asked.name,
-                each(&asked.partitions, |it| (it.partition_index, failure.code)),
-            )
-        });
+        let topics = each(&self.topics, |asked| TopicResult::refused(asked, failure.code));
         OffsetCommitResponse { topics, ..Default::default() }
     }
 
@@ -74,11 +69,14 @@ impl Handler for OffsetCommitRequest {
         let name = &GroupName::of(&self.group_id)?;
         let order = self.check(call, name).await?;
         // A commit without a generation may be an operator's reset, which always applies.
-        let member = (self.generation_id_or_member_epoch >= 0).then_some(&*call.peer.session);
-        call.peer.session.has_committed.fetch_or(member.is_some(), Relaxed);
+        let is_member = self.generation_id_or_member_epoch >= 0;
+        let committer =
+            if is_member { Committer::Member(&call.peer.session) } else { Committer::Operator };
+        call.peer.session.has_committed.fetch_or(is_member, Relaxed);
         let storing = in_parallel(&self.topics, TOPICS_AT_ONCE, |asked| async move {
             let changes = each(&asked.partitions, change);
-            let results = call.groups.positions.change(name, &asked.name, changes, order, member);
+            let results =
+                call.groups.positions.change(name, &asked.name, changes, order, committer);
             TopicResult::new(&asked.name, results.await)
         });
         let mut topics = storing.await;
@@ -98,16 +96,7 @@ impl Handler for OffsetCommitRequest {
 
 impl OffsetCommitRequest {
     async fn check(&self, call: &Call<'_>, name: &GroupName) -> Result<CommitOrder, ErrorCode> {
-        let table = call.cluster.table();
-        let mut topics = Vec::new();
-        let mut partitions = Vec::new();
-        for asked in &self.topics {
-            if let Some(stream) = topic(&table, &asked.name) {
-                topics.push(asked.name.clone());
-                let indexes = asked.partitions.iter().map(|it| it.partition_index.cast_unsigned());
-                partitions.extend(indexes.map(|index| TopicPartition { index, topic: stream.id }));
-            }
-        }
+        let (topics, partitions) = partitions_of(call, &self.topics);
         let member_id = self.member_id.clone();
         let instance_id = self.group_instance_id.clone();
         let generation = self.generation_id_or_member_epoch;
@@ -125,8 +114,26 @@ impl OffsetCommitRequest {
     }
 }
 
+/// Returns those of the topics that exist, and their partitions.
+pub(crate) fn partitions_of(
+    call: &Call<'_>,
+    asked: &[CommitTopic],
+) -> (Vec<String>, Vec<TopicPartition>) {
+    let table = call.cluster.table();
+    let mut topics = Vec::new();
+    let mut partitions = Vec::new();
+    for asked in asked {
+        if let Some(stream) = topic(&table, &asked.name) {
+            topics.push(asked.name.clone());
+            let indexes = asked.partitions.iter().map(|it| it.partition_index.cast_unsigned());
+            partitions.extend(indexes.map(|index| TopicPartition { index, topic: stream.id }));
+        }
+    }
+    (topics, partitions)
+}
+
 /// A negative offset deletes the stored one.
-fn change(asked: &CommitPartition) -> Change {
+pub(crate) fn change(asked: &CommitPartition) -> Change {
     let metadata = asked.committed_metadata.clone().unwrap_or_default().into_bytes();
     let offset = if metadata.len() > METADATA_BYTES_MAX {
         Err(ErrorCode::OFFSET_METADATA_TOO_LARGE)
@@ -137,7 +144,11 @@ fn change(asked: &CommitPartition) -> Change {
 }
 
 impl TopicResult {
-    pub(super) fn new(name: &str, results: Vec<(i32, ErrorCode)>) -> TopicResult {
+    pub(crate) fn refused(asked: &CommitTopic, code: ErrorCode) -> TopicResult {
+        TopicResult::new(&asked.name, each(&asked.partitions, |it| (it.partition_index, code)))
+    }
+
+    pub(crate) fn new(name: &str, results: Vec<(i32, ErrorCode)>) -> TopicResult {
         let result =
             |(partition_index, error_code)| PartitionResult { partition_index, error_code };
         TopicResult { name: name.to_owned(), partitions: each(results, result) }

@@ -4,6 +4,7 @@ use palisade_sidecar::security::Action;
 
 use super::offset_commit::TopicResult;
 use crate::api::{Call, Handler};
+use crate::groups::positions::Committer;
 use crate::groups::{Group, GroupName};
 use crate::lists::each;
 use crate::wire::{ErrorCode, Failure, api, messages};
@@ -68,7 +69,10 @@ impl Handler for OffsetDeleteRequest {
                 Ok(None)
             };
             let changes = each(&asked.partitions, |it| (it.partition_index, change.clone()));
-            let results = groups.positions.change(&name, &asked.name, changes, order, None).await;
+            let results = groups
+                .positions
+                .change(&name, &asked.name, changes, order, Committer::Operator)
+                .await;
             topics.push(TopicResult::new(&asked.name, results));
         }
         Ok(OffsetDeleteResponse { topics, ..Default::default() })

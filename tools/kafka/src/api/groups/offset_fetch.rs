@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::Ordering::Relaxed;
 
+use palisade_sidecar::client::StoredOffset;
 use palisade_sidecar::security::Action;
 
 use crate::api::{Call, Handler};
@@ -15,6 +16,9 @@ use crate::wire::{ErrorCode, Failure, api, messages};
 
 /// From this version on, a request lists several groups.
 const LIST_SINCE: i16 = 8;
+
+/// The offset of a partition whose real one waits for a transaction. It is sent as -1.
+const UNSTABLE: u64 = u64::MAX;
 
 api! {
     OffsetFetch = 9, versions 1..=9, flexible since 6;
@@ -80,18 +84,29 @@ impl Handler for OffsetFetchRequest {
     async fn answer(&self, call: &Call<'_>) -> Result<OffsetFetchResponse, Failure> {
         if call.header.version < LIST_SINCE {
             let CommittedGroup { topics, error_code, .. } =
-                fetch(call, &self.group_id, self.topics.as_deref()).await;
+                fetch(call, &self.group_id, self.topics.as_deref(), self.require_stable).await;
             return Ok(OffsetFetchResponse { topics, error_code, ..Default::default() });
         }
         let mut groups = Vec::new();
         let mut seen = HashSet::new();
         for asked in &self.groups {
             if seen.insert(&asked.group_id) {
-                groups.push(fetch(call, &asked.group_id, asked.topics.as_deref()).await);
+                groups.push(
+                    fetch(call, &asked.group_id, asked.topics.as_deref(), self.require_stable)
+                        .await,
+                );
             }
         }
         Ok(OffsetFetchResponse { groups, ..Default::default() })
     }
+}
+
+/// What a group has stored, by topic.
+#[derive(Default)]
+struct Loaded {
+    offsets: BTreeMap<String, Offsets>,
+    /// The sorted partitions whose offsets wait for a transaction.
+    pending: BTreeMap<String, Vec<u32>>,
 }
 
 fn may_see(call: &Call<'_>, topic: &str) -> Result<(), ErrorCode> {
@@ -99,7 +114,12 @@ fn may_see(call: &Call<'_>, topic: &str) -> Result<(), ErrorCode> {
 }
 
 /// Without `topics`, it returns the offsets in all topics that the caller may see.
-async fn fetch(call: &Call<'_>, id: &str, topics: Option<&[OffsetFetchTopic]>) -> CommittedGroup {
+async fn fetch(
+    call: &Call<'_>,
+    id: &str,
+    topics: Option<&[OffsetFetchTopic]>,
+    is_stable: bool,
+) -> CommittedGroup {
     let session = &call.peer.session;
     let loading = async {
         let mut names = if let Some(topics) = topics {
@@ -112,11 +132,18 @@ async fn fetch(call: &Call<'_>, id: &str, topics: Option<&[OffsetFetchTopic]>) -
         names.retain(|name| may_see(call, name).is_ok());
         let positions = &call.groups.positions;
         let group = GroupName::of(id)?;
-        // A consumer's load must reach the storage, which ends a fence after lost records.
-        if topics.is_none() && !session.has_committed.load(Relaxed) {
-            return positions.load_cached(&group, names).await;
+        // This comes first, or a transaction could commit between the two reads unnoticed.
+        let mut pending = BTreeMap::new();
+        if is_stable {
+            pending = positions.pending(&group, names.clone()).await?;
         }
-        positions.load_for(Some(session), &group, names).await
+        // A consumer's load must reach the storage, which ends a fence after lost records.
+        let offsets = if topics.is_none() && !is_stable && !session.has_committed.load(Relaxed) {
+            positions.load_cached(&group, names).await?
+        } else {
+            positions.load_for(Some(session), &group, names).await?
+        };
+        Ok(Loaded { offsets, pending })
     };
     result(id, topics, loading.await)
 }
@@ -124,10 +151,14 @@ async fn fetch(call: &Call<'_>, id: &str, topics: Option<&[OffsetFetchTopic]>) -
 fn result(
     id: &str,
     topics: Option<&[OffsetFetchTopic]>,
-    loaded: Result<BTreeMap<String, Offsets>, ErrorCode>,
+    loaded: Result<Loaded, ErrorCode>,
 ) -> CommittedGroup {
     let error_code = ErrorCode::of(&loaded);
-    let mut loaded = loaded.unwrap_or_default();
+    let Loaded { offsets: mut loaded, pending } = loaded.unwrap_or_default();
+    for (name, partitions) in &pending {
+        let unstable = partitions.iter().map(|at| (*at, StoredOffset::new(UNSTABLE, Vec::new())));
+        loaded.entry(name.clone()).or_default().extend(unstable);
+    }
     let all = |(name, offsets): (&String, &Offsets)| OffsetFetchTopic {
         name: name.clone(),
         partition_indexes: offsets.keys().map(|index| index.cast_signed()).collect(),
@@ -135,7 +166,12 @@ fn result(
     let asked = topics.map_or_else(|| each(&loaded, all), <[_]>::to_vec);
     let answer = |OffsetFetchTopic { name, partition_indexes }| {
         let mut offsets = loaded.get_mut(&name);
+        let pending = pending.get(&name);
         let answer = |partition_index: i32| {
+            let is_pending = pending
+                .is_some_and(|it| it.binary_search(&partition_index.cast_unsigned()).is_ok());
+            let error_code =
+                if is_pending { ErrorCode::UNSTABLE_OFFSET_COMMIT } else { error_code };
             // Only the first mention of a partition gets its metadata, which may be large.
             let found =
                 offsets.as_mut().and_then(|it| it.get_mut(&partition_index.cast_unsigned()));

@@ -1,5 +1,6 @@
 //! ListOffsets: a partition's first or last offset, or the offset at a time.
 
+use palisade_engine::Isolation;
 use palisade_sidecar::StreamRoute;
 use palisade_sidecar::security::Action;
 use tokio::sync::Semaphore;
@@ -7,6 +8,7 @@ use tokio::sync::Semaphore;
 use crate::api::{Call, Handler};
 use crate::cluster::{CONFIRMATIONS_MAX, leader_epoch, topic};
 use crate::lists::{each, in_parallel};
+use crate::stored::isolation_of;
 use crate::time_search::TimeSearch;
 use crate::wire::{ErrorCode, Failure, api, messages};
 
@@ -70,9 +72,11 @@ impl Handler for ListOffsetsRequest {
         for ListOffsetsTopic { name, partitions } in &self.topics {
             asked.extend(partitions.iter().map(|it| (topic(&table, name), it)));
         }
+        let isolation = isolation_of(self.isolation_level);
         let searches = &Semaphore::new(SEARCHES_MAX);
-        let results =
-            in_parallel(&asked, CONFIRMATIONS_MAX, |(topic, it)| list(call, *topic, it, searches));
+        let results = in_parallel(&asked, CONFIRMATIONS_MAX, |(topic, it)| {
+            list(call, *topic, it, isolation, searches)
+        });
         Ok(self.response(results.await))
     }
 }
@@ -101,13 +105,16 @@ async fn list(
     call: &Call<'_>,
     topic: Option<&StreamRoute>,
     asked: &ListOffsetsPartition,
+    isolation: Isolation,
     searches: &Semaphore,
 ) -> Result<ListedOffset, ErrorCode> {
     let (partition, epoch, bounds) =
         call.cluster.confirmed(topic, asked.partition_index, asked.current_leader_epoch).await?;
+    let partition = partition.with_isolation(isolation);
     let _permit = searches.acquire().await;
     let search = TimeSearch::new(&partition, call.decompressor);
     let found = match asked.timestamp {
+        LATEST if isolation == Isolation::Stable => Some((partition.stable_offset(), -1)),
         LATEST => Some((bounds.watermarks.committed, -1)),
         EARLIEST => Some((bounds.watermarks.log_start, -1)),
         HIGHEST_TIMESTAMP if call.header.version >= HIGHEST_TIMESTAMP_SINCE => {

@@ -1,7 +1,14 @@
-//! InitProducerId: ids are random, so they need no coordination, no majority and no right.
+//! InitProducerId. A transactional producer gets its id from its coordinator, which fences its
+//! predecessor. Other ids are random, so they need no coordination, no majority and no right.
+
+use palisade_sidecar::security::Action;
 
 use crate::api::{Call, Handler};
+use crate::cluster::millis;
+use crate::transactions::{coordinate, for_version, producer_of, session_of};
 use crate::wire::{ErrorCode, Failure, api, messages};
+
+const FENCED_SINCE: i16 = 4;
 
 api! {
     InitProducerId = 22, versions 0..=5, flexible since 2;
@@ -24,9 +31,9 @@ messages! {
 }
 
 impl Handler for InitProducerIdRequest {
-    fn authorize(&self, _: &Call<'_>) -> Result<(), ErrorCode> {
+    fn authorize(&self, call: &Call<'_>) -> Result<(), ErrorCode> {
         match self.transactional_id {
-            Some(_) => Err(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED),
+            Some(_) => call.require(Action::Transact),
             None => Ok(()),
         }
     }
@@ -35,9 +42,19 @@ impl Handler for InitProducerIdRequest {
         InitProducerIdResponse { error_code: failure.code, ..Default::default() }
     }
 
-    async fn answer(&self, _: &Call<'_>) -> Result<InitProducerIdResponse, Failure> {
+    async fn answer(&self, call: &Call<'_>) -> Result<InitProducerIdResponse, Failure> {
         if (self.producer_id == -1) != (self.producer_epoch == -1) {
             return Err(ErrorCode::INVALID_REQUEST.into());
+        }
+        if let Some(name) = &self.transactional_id {
+            let started = self.start(call, name).await;
+            let (producer_id, producer_epoch) =
+                started.map_err(|code| for_version(code, call.header.version, FENCED_SINCE))?;
+            return Ok(InitProducerIdResponse {
+                producer_id,
+                producer_epoch,
+                ..Default::default()
+            });
         }
         // The low half of a version 4 uuid has 62 random bits.
         let random = palisade_sidecar::random_uuid().as_u64_pair().1 & (u64::MAX >> 2);
@@ -46,5 +63,21 @@ impl Handler for InitProducerIdRequest {
             producer_epoch: 0,
             ..Default::default()
         })
+    }
+}
+
+impl InitProducerIdRequest {
+    async fn start(&self, call: &Call<'_>, name: &str) -> Result<(i64, i16), ErrorCode> {
+        // A producer that recovers from an error names its session (KIP-360).
+        let own =
+            (self.producer_id != -1).then(|| session_of(self.producer_id, self.producer_epoch));
+        let own = own.transpose()?;
+        let timeout = millis(self.transaction_timeout_ms);
+        let requester = call.requester(name);
+        coordinate(call.cluster, name, |coordinator| async move {
+            let (session, previous) = coordinator.start_producer(requester, timeout, own).await?;
+            previous.wait_for_previous().await.map(|()| producer_of(session))
+        })
+        .await
     }
 }

@@ -243,6 +243,31 @@ impl Group {
         Ok(())
     }
 
+    /// As in Kafka, a producer need not name its consumer, and need not wait for a rebalance.
+    pub(crate) fn accept_transactional_commit(
+        &mut self,
+        caller: Caller<'_>,
+        topics: Vec<String>,
+        partitions: &[TopicPartition],
+        now: Duration,
+    ) -> Result<(), ErrorCode> {
+        if caller.generation >= 0 || !caller.member_id.is_empty() || caller.instance_id.is_some() {
+            match self.accept_commit(caller, Vec::new(), partitions, now) {
+                Ok(()) | Err(ErrorCode::REBALANCE_IN_PROGRESS) => {}
+                // Producers know only the codes of the classic protocol.
+                Err(ErrorCode::STALE_MEMBER_EPOCH) => return Err(ErrorCode::ILLEGAL_GENERATION),
+                Err(code) => return Err(code),
+            }
+        }
+        self.committed = topics;
+        Ok(())
+    }
+
+    /// Holds the response of this call back until the coordinator has proved that it still is one.
+    pub(crate) fn require_confirmation(&mut self) {
+        self.must_confirm = true;
+    }
+
     pub(crate) fn subscribed_topics(&self) -> Result<BTreeSet<String>, ErrorCode> {
         let mut topics = self.classic.subscribed_topics()?;
         for member in self.consumer.members().values() {
