@@ -29,7 +29,8 @@ impl Ticket {
         if partition.has_open_state() {
             return Err(AppendError::HoldsState);
         }
-        let (epoch, generation) = ask(partition, Query::Ticket).await?;
+        let named = partition.append_epoch;
+        let (epoch, generation) = ask(partition, |reply| Query::Ticket(named, reply)).await?;
         Ok(Ticket { partition: Partition { append_epoch: epoch, ..partition.clone() }, generation })
     }
 

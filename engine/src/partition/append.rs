@@ -583,7 +583,7 @@ fn reason(shut: GateError, promised: Epoch) -> UnknownReason {
 
 /// Fails if an append names another epoch than the `owned` one.
 #[inline]
-fn check_epoch(named: Epoch, owned: Epoch) -> Result<Epoch, AppendError> {
+pub(super) fn check_epoch(named: Epoch, owned: Epoch) -> Result<Epoch, AppendError> {
     if named == Epoch::NONE || named == owned {
         Ok(owned)
     } else if named < owned {

@@ -235,7 +235,10 @@ impl PartitionLog {
         }
         self.check_waiting_read(&self.state.borrow(), &read)?;
         if visible_end(&self.state.borrow(), mode.isolation) <= read.from {
-            self.wait_for_more(&read, mode).await?;
+            // A read that does not wait gets here only if it has met a replay.
+            if read.wait != Wait::No {
+                self.wait_for_more(&read, mode).await?;
+            }
             let state = self.state.borrow();
             if state.sequencer.watermarks().committed < read.from {
                 self.check_waiting_read(&state, &read)?;

@@ -19,6 +19,7 @@ use super::log::{LogState, PartitionLog};
 use super::read::ROUND_RETRY_AFTER;
 use super::schedule::task_flags::Task;
 use super::schedule::watch_lists::Duty;
+use super::transactions::Replayer;
 
 /// How often retention checks whether the coordinator has confirmed its limits.
 const CONFIRMATION_PAUSE: Duration = Duration::from_millis(100);
@@ -266,6 +267,7 @@ impl PartitionLog {
             self.tail_moved.notify_waiters();
         }
         drop(state);
+        Replayer(self).start_if_due();
         self.raise_log_start(target);
         true
     }

@@ -25,6 +25,7 @@ use palisade_engine_store::{
 
 use super::api::read::{Read, ReadAnswer, ReadMode};
 use super::log::PartitionLog;
+use super::transactions::Replayer;
 
 /// A truncation that log matching asked for, with the log end that it was based on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -209,7 +210,10 @@ impl PartitionLog {
             // Uncommitted batches never evict entries from the producer table, so no search is
             // needed.
             let producers = self.state.borrow().sequencer.producers().entries_below(at.end);
-            self.drop_suffix(&drained, at.end, Some(at), &producers).await
+            self.drop_suffix(&drained, at.end, Some(at), &producers).await?;
+            // After a loss of committed records, the transactions must be read again.
+            Replayer(self).start_if_due();
+            Ok(())
         })
     }
 

@@ -32,7 +32,7 @@ pub(crate) enum Query {
     Settings(Reply<PartitionSettings, ReadError>),
     Compaction(Reply<CompactionStatus, ReadError>),
     UsableSpace(Reply<(Arc<Path>, DiskSpace), ReadError>),
-    Ticket(Reply<(Epoch, u32), AppendError>),
+    Ticket(Epoch, Reply<(Epoch, u32), AppendError>),
     TakesData(TransactionTerms, u64, Reply<bool, AppendError>),
     DueAbortList(Reply<Option<DueList>, AppendError>),
     OpenTransactions(Reply<Vec<OpenTransaction>, ReadError>),
@@ -72,8 +72,8 @@ impl Shard {
             Query::UsableSpace(reply) => {
                 self.answer(reply, async move { log.stored.usable_space().await })
             }
-            Query::Ticket(reply) => {
-                self.answer(reply, async move { Participant(log).ticket().await });
+            Query::Ticket(named, reply) => {
+                self.answer(reply, async move { Participant(log).ticket(named).await });
             }
             Query::TakesData(terms, producer, reply) => {
                 drop(reply.send(Ok(Participant(log).takes_data(terms, producer))));

@@ -171,7 +171,11 @@ impl Spans {
         let lists = fields.list(POINTER_BYTES, |fields| {
             Ok(ListPointer { first: Offset(fields.u64()?), offset: Offset(fields.u64()?) })
         })?;
+        // Later batches are added behind these, and the result must decode again.
         let is_ordered = end <= covered
+            && open.iter().all(|(_, offsets)| offsets.start < offsets.end && offsets.end <= end)
+            && aborts.last().is_none_or(|abort| abort.end < end)
+            && lists.last().is_none_or(|list| list.offset < end)
             && aborts.is_sorted_by_key(|abort| abort.end)
             && lists.is_sorted_by_key(|list| list.offset);
         if !is_ordered {
@@ -228,6 +232,25 @@ mod tests {
         assert_golden("transaction_spans.v1.bin", &fields.bytes);
         assert_eq!(decode(&fields.bytes), Ok(with_everything()));
         assert!((0..fields.bytes.len()).all(|end| decode(&fields.bytes[..end]).is_err()));
+    }
+
+    #[test]
+    fn spans_with_a_batch_beyond_their_end_are_refused() {
+        let changes: [fn(&mut Spans); 3] = [
+            |spans| spans.open.values_mut().for_each(|offsets| offsets.end = Offset(8)),
+            |spans| spans.aborts[0].end = Offset(7),
+            |spans| spans.lists[0].offset = Offset(7),
+        ];
+        for change in changes {
+            let mut spans = with_everything();
+            let mut fields = FieldVec::default();
+
+            change(&mut spans);
+            spans.encode(&mut fields);
+
+            let mut fields = FieldReader::at(&fields.bytes, 0, Structure::Table);
+            assert!(Spans::decode(&mut fields).is_err());
+        }
     }
 
     #[test]

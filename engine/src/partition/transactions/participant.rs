@@ -9,6 +9,7 @@ use palisade_engine_format::transaction::{Spans, TransactionId, control_batch};
 use palisade_engine_protocol::TransactionTerms;
 use palisade_engine_store::{ChangeError, LIMIT_RETRY_AFTER, ReadError};
 
+use crate::partition::append::check_epoch;
 use crate::partition::{AppendError, PartitionLog};
 
 /// A transaction that holds back the stable reads of a partition.
@@ -49,8 +50,9 @@ impl Participant {
         Ok(())
     }
 
-    /// Prepares the log, and returns the owner's epoch and the ticket.
-    pub(crate) async fn ticket(&self) -> Result<(Epoch, u32), AppendError> {
+    /// Prepares the log, and returns the epoch for the writer's appends and the ticket. `named` is
+    /// the epoch to which the writer's handle is bound, if any.
+    pub(crate) async fn ticket(&self, named: Epoch) -> Result<(Epoch, u32), AppendError> {
         let log = &self.0;
         if !log.status.has_transactions() {
             self.epoch()?;
@@ -60,7 +62,10 @@ impl Participant {
             }
             self.prepare().await.map_err(as_append_error)?;
         }
-        let epoch = self.epoch()?;
+        let epoch = match self.epoch()? {
+            Epoch::NONE => named,
+            owned => check_epoch(named, owned)?,
+        };
         let ticket = log.state.borrow().sequencer.transactions().map(|table| table.ticket());
         Ok((epoch, ticket.expect("the log is prepared")))
     }
