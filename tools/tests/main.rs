@@ -31,5 +31,6 @@ mod recovery;
 mod released;
 mod security;
 mod torture;
+mod transactions;
 mod verdict;
 mod voter_procedures;

@@ -274,7 +274,8 @@ impl DataClient {
     ///
     /// At the end of the log it waits up to `wait` for a new batch. Transient failures are retried
     /// until the deadline. If the result is empty, or reaches the committed end with a `wait` of
-    /// zero, no record beyond it was acknowledged before the call.
+    /// zero, no record beyond it was acknowledged before the call, unless an open
+    /// [transaction](super::TransactionClient) holds that record back.
     ///
     /// To follow a log for long, use a [`PartitionReader`](super::PartitionReader).
     ///
@@ -396,7 +397,7 @@ impl DataClient {
     }
 
     /// Returns the offset of the first record appended at or after `time_us`, or the committed end
-    /// if there is no such record.
+    /// if there is no such record. The search ends at the first record of an open transaction.
     ///
     /// `time_us` is server append time in microseconds since the Unix epoch. Append times never
     /// decrease within a partition, so this is a binary search with one read per step.
@@ -416,7 +417,10 @@ impl DataClient {
         while start < end {
             let middle = start + (end - start) / 2;
             let read = self.read(stream, partition, middle, 1, Duration::ZERO).await?;
-            let Some(head) = read.batches.first().map(ReceivedBatch::head) else { break };
+            let Some(head) = read.batches.first().map(ReceivedBatch::head) else {
+                end = middle;
+                continue;
+            };
             if head.append_time_us < time_us {
                 start = head.base_offset + u64::from(head.records);
             } else {

@@ -74,6 +74,17 @@ impl TransactionCalls {
         Ok(open.into_iter().map(convert).collect())
     }
 
+    /// Returns the oldest transaction that keeps readers from an offset.
+    pub async fn holding_back(
+        &self,
+        stream: &str,
+        partition: u32,
+        offset: u64,
+    ) -> Result<Option<TransactionId>, ClientError> {
+        let open = self.open_in(stream, partition).await?;
+        Ok(open.first().filter(|(_, first)| *first <= offset).map(|(id, _)| *id))
+    }
+
     /// Ends a transaction in one partition of the stream that has this name and id.
     pub async fn end_in(
         &self,

@@ -7,14 +7,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use palisade_engine::LogBounds;
+use palisade_engine::transactions::TIMEOUT_MAX;
 use palisade_engine::transfer::{Exported, split};
 use palisade_sidecar_metadata::wire::encoded::Reply;
 use palisade_sidecar_metadata::wire::reads::{RequestV14, Transfer};
 use palisade_sidecar_metadata::wire::session::PartitionKey;
+use tokio::time::Instant;
 
 use super::connection::{Answer, Outgoing};
 use super::data_client::{bounds_of, unexpected};
-use super::{ClientError, DataClient};
+use super::{ClientError, DataClient, TransactionCalls};
 
 /// One partition of the stream with a given id.
 #[doc(hidden)]
@@ -36,9 +38,24 @@ impl TransferClient {
         }
     }
 
+    /// Beyond the client's deadline, this waits for a transaction that holds `from` back.
     pub async fn export(&self, from: u64, bytes_max: u32) -> Result<Exported, ClientError> {
-        let (reply, payload) =
-            self.call(Transfer::Export { from, bytes_max }, Bytes::new()).await?;
+        let give_up_at = Instant::now() + TIMEOUT_MAX;
+        let export = || self.call(Transfer::Export { from, bytes_max }, Bytes::new());
+        let mut answer = export().await;
+        let mut is_waiting = true;
+        while is_waiting
+            && matches!(answer, Err(ClientError::NotServed { .. } | ClientError::Unknown { .. }))
+        {
+            let calls = TransactionCalls(self.client.clone());
+            let Ok(holder) = calls.holding_back(&self.stream, self.partition, from).await else {
+                break;
+            };
+            // The owner answers, so a transaction may have ended just now. That gets one attempt.
+            is_waiting = holder.is_some() && Instant::now() < give_up_at;
+            answer = export().await;
+        }
+        let (reply, payload) = answer?;
         match (reply, split(payload.bytes)) {
             (Reply::Exported([purged, cleaned, horizon]), Ok(batches)) => {
                 Ok(Exported { batches, purged, cleaned, horizon })

@@ -56,6 +56,15 @@ pub struct ProduceArgs {
     /// partition has evicted older producers from its table and can no longer check.
     #[arg(long, requires = "producer")]
     pub first: bool,
+    /// Append all of the input or none of it, in one transaction under this transactional ID. An
+    /// earlier producer with that ID is fenced.
+    #[arg(long, value_name = "ID", conflicts_with_all = ["producer", "delay"])]
+    pub transaction: Option<String>,
+    /// Abort the transaction if it stays open for this long, which is at most 1h. Until it ends, it
+    /// holds back the readers of its partitions.
+    #[arg(long, default_value = "60s", value_parser = parse_duration, value_name = "TIME",
+        requires = "transaction")]
+    pub transaction_timeout: Duration,
     /// The maximum number of records in a batch.
     #[arg(
         long,

@@ -152,6 +152,9 @@ pub enum AdminCommand {
     /// Show partitions and their election history, or change their owners and replicas.
     #[command(subcommand)]
     Partition(PartitionCommand),
+    /// Show the transactions that hold readers back.
+    #[command(subcommand)]
+    Transaction(TransactionCommand),
     /// Spread replicas and owners evenly over the nodes, a few partitions at a time.
     ///
     /// `rebalance` evens out the number of replicas and owned partitions per node, regardless of
@@ -203,6 +206,15 @@ pub enum AdminCommand {
     /// Look up the outcome of an admin change by its operation ID.
     #[command(subcommand)]
     Op(OpCommand),
+}
+
+#[derive(Debug, Subcommand)]
+pub enum TransactionCommand {
+    /// List the transactions that are open, or have not reached all their partitions.
+    ///
+    /// A transaction ends at its timeout. To abort one sooner, fence its producer with `palisade
+    /// produce STREAM --transaction ID </dev/null`.
+    List(AdminArgs),
 }
 
 #[derive(Debug, Args)]

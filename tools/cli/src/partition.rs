@@ -21,6 +21,12 @@ pub enum PartitionCommand {
     /// The partition continues from the log of the chosen replica. Records that only the other
     /// replicas have are dropped.
     Recover(PartitionRecoverArgs),
+    /// Abort the transactions of a partition that will never end, because records were lost.
+    ///
+    /// After an unclean election, a partition may lack the end of a transaction, or the coordinator
+    /// may have forgotten it. It then holds back all readers. Other partitions may have committed
+    /// it. A transaction that its coordinator still knows is left alone.
+    Abort(PartitionShowArgs),
 }
 
 #[derive(Debug, Args)]

@@ -12,7 +12,8 @@ use palisade_cli::ConsumeArgs;
 use palisade_cli::Start;
 use palisade_process::quantities::counted;
 use palisade_sidecar::client::{
-    ClientError, DataClient, DataError, PartitionReader, ReadGroup, ReadOutcome, Watermarks,
+    ClientError, DataClient, DataError, PartitionReader, ReadGroup, ReadOutcome, TransactionCalls,
+    Watermarks,
 };
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::time::{Instant, sleep};
@@ -31,6 +32,9 @@ const FOLLOW_WAIT: Duration = Duration::from_secs(5);
 
 /// How often to poll a partition that has not reached the start offset yet.
 const SHORT_PAUSE: Duration = Duration::from_millis(500);
+
+/// Without `--follow`, a partition ends at a transaction that stays open for this long.
+const TRANSACTION_WAIT: Duration = Duration::from_secs(1);
 
 /// The maximum number of read results that wait to be printed.
 const READS_WAITING_MAX: usize = 4;
@@ -226,6 +230,12 @@ impl Scan {
         Ok(reader)
     }
 
+    /// An owner of an earlier release has no transactions, and one that is down cannot tell.
+    async fn is_held_back(&self, offset: u64) -> bool {
+        let calls = TransactionCalls(self.client.clone());
+        matches!(calls.holding_back(&self.stream, self.partition, offset).await, Ok(Some(_)))
+    }
+
     async fn read_to_end(&self, answers: &Sender<Answer>) -> Result<(), ClientError> {
         let stream = &self.stream;
         let partition = self.partition;
@@ -251,10 +261,19 @@ impl Scan {
         while reader.position() < end {
             let next = reader.position();
             match reader.read(READ_BYTES, wait).await {
-                // The log has lost records that it had when this command started.
                 Ok(answer) if !self.is_followed && answer.next_offset == next => {
-                    if missing_since.get_or_insert_with(Instant::now).elapsed() > self.timeout_after
+                    let waited = missing_since.get_or_insert_with(Instant::now).elapsed();
+                    if waited >= TRANSACTION_WAIT.min(self.timeout_after)
+                        && self.is_held_back(next).await
                     {
+                        eprintln!(
+                            "{stream}/{partition}: an open transaction holds back the records from \
+                             offset {next} on"
+                        );
+                        return Ok(());
+                    }
+                    // The log has lost records that it had when this command started.
+                    if waited > self.timeout_after {
                         return Err(DataError::BeyondEnd { committed: next }.into());
                     }
                     sleep(UNREACHABLE_PAUSE).await;

@@ -9,6 +9,7 @@ mod partitioner;
 mod positions;
 mod produce;
 mod queue;
+mod shared_transaction;
 mod work;
 
 use std::time::Duration;
@@ -214,7 +215,12 @@ fn classify(error: ClientError) -> anyhow::Error {
         ClientError::Data(DataError::GroupFenced { .. }) => typed("group_fenced"),
         ClientError::Data(DataError::UnknownGroup) => typed("group_not_found"),
         ClientError::Data(DataError::PositionBeyondEnd { .. }) => typed("position_beyond_end"),
-        ClientError::Data(DataError::GroupsNotCreated { code, .. }) => typed(code),
+        ClientError::Data(
+            DataError::GroupsNotCreated { code, .. }
+            | DataError::TransactionsNotCreated { code, .. },
+        ) => typed(code),
+        ClientError::Data(DataError::TransactionFenced) => typed("producer_fenced"),
+        ClientError::Data(DataError::TransactionExpired) => typed("transaction_expired"),
         ClientError::Data(DataError::Invalid { .. }) => typed("invalid"),
         ClientError::Data(DataError::Denied { .. }) => typed("denied"),
         ClientError::Refused { refusal: HelloRefusal::Unauthenticated { .. }, .. } => {

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow, bail};
 use futures_util::stream::{self, StreamExt};
 use palisade_cli::{ProduceArgs, ProducerName};
 use palisade_process::quantities::counted;
@@ -24,6 +24,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::GROWTH_PAUSE;
 use super::batcher::{BatchQueue, Batcher};
+use super::shared_transaction::SharedTransaction;
 use crate::outcome::{Outcome, Refusal};
 use crate::signals::StopSignals;
 
@@ -55,7 +56,8 @@ pub(crate) async fn run(args: &ProduceArgs, json: bool) -> anyhow::Result<Outcom
         bail!(Refusal(format!("no partition of {} is currently available", args.stream)));
     }
     let interrupted = StopSignals::listen()?.first();
-    let (mut writers, queues) = Writers::new(&client, args);
+    let transaction = SharedTransaction::begin(&client, args).await?;
+    let (mut writers, queues) = Writers::new(&client, args, transaction.clone());
     for partition in &used {
         // Records below this offset were in the log before this command started.
         let begins_at = match args.producer {
@@ -79,6 +81,15 @@ pub(crate) async fn run(args: &ProduceArgs, json: bool) -> anyhow::Result<Outcom
     let reading = tokio::task::spawn_blocking(move || reader.read_batches(queues));
     let failure = writers.finish(interrupted, grown).await?;
     let sent: Vec<Sent> = writers.counts.iter().map(|sent| *lock(sent)).collect();
+    if let Some(transaction) = transaction {
+        writers.close().await;
+        let written = match failure {
+            None => reading.await.context("the task that reads standard input failed")?,
+            Some(Failure { error: Some(error), .. }) => Err(super::classify(error)),
+            Some(Failure { error: None, .. }) => Err(anyhow!("interrupted")),
+        };
+        return transaction.end(written, json, || report(args, &sent, json, "done", None)).await;
+    }
     let Some(failure) = failure else {
         if let Err(error) = reading.await.context("the task that reads standard input failed")? {
             report(args, &sent, json, "failed", Some(&format!("{error:#}")));
@@ -138,6 +149,7 @@ async fn follow_growth(client: DataClient, stream: String, used: Vec<u32>, found
 struct Writers<'a> {
     client: &'a DataClient,
     args: &'a ProduceArgs,
+    transaction: Option<SharedTransaction>,
     tasks: JoinSet<Result<(), ClientError>>,
     counts: Vec<Counts>,
     /// Passes the queue of each new writer to the input thread. There is at most one per partition.
@@ -149,12 +161,13 @@ impl<'a> Writers<'a> {
     fn new(
         client: &'a DataClient,
         args: &'a ProduceArgs,
+        transaction: Option<SharedTransaction>,
     ) -> (Writers<'a>, std::sync::mpsc::Receiver<BatchQueue>) {
         let (opened, queues) = std::sync::mpsc::channel();
         let tasks = JoinSet::new();
         let counts = Vec::new();
         let stop = watch::channel(false).0;
-        (Writers { client, args, tasks, counts, opened, stop }, queues)
+        (Writers { client, args, transaction, tasks, counts, opened, stop }, queues)
     }
 
     /// Starts the writer of a partition, unless the input has ended.
@@ -163,16 +176,18 @@ impl<'a> Writers<'a> {
         if self.opened.send(queue).is_err() {
             return;
         }
-        let producer = producer_for(self.client, self.args, partition);
+        let sink = match &self.transaction {
+            Some(shared) => Sink::Transaction(shared.clone(), self.args.stream.clone(), partition),
+            None => Sink::Plain(producer_for(self.client, self.args, partition)),
+        };
         let sent: Counts = Arc::new(Mutex::new(Sent { partition, ..Sent::default() }));
-        self.tasks.spawn(send_all(
-            producer,
-            begins_at,
-            sent.clone(),
-            batches,
-            self.stop.subscribe(),
-        ));
+        self.tasks.spawn(send_all(sink, begins_at, sent.clone(), batches, self.stop.subscribe()));
         self.counts.push(sent);
+    }
+
+    /// Ends the writers that are still running, which releases the transaction.
+    async fn close(mut self) {
+        self.tasks.shutdown().await;
     }
 
     /// Waits for all writers, and starts one for each partition that arrives on `grown`. After the
@@ -257,9 +272,16 @@ fn producer_for(client: &DataClient, args: &ProduceArgs, partition: u32) -> Prod
     }
 }
 
+/// Where a writer sends its batches.
+enum Sink {
+    Plain(ProducerClient),
+    /// With the stream and the partition.
+    Transaction(SharedTransaction, String, u32),
+}
+
 /// Appends batches in order, retrying each until it is acknowledged or fails permanently.
 async fn send_all(
-    mut producer: ProducerClient,
+    sink: Sink,
     (run, begins_at): (u32, u64),
     sent: Counts,
     mut batches: Receiver<RecordBatch>,
@@ -299,7 +321,14 @@ async fn send_all(
             Err(error) => sent.is_unanswered = matches!(error, ClientError::Unknown { .. }),
         }
     };
-    producer.append_all(batches, Default::default(), count).await?;
+    match sink {
+        Sink::Plain(mut producer) => {
+            producer.append_all(batches, Default::default(), count).await?
+        }
+        Sink::Transaction(shared, stream, partition) => {
+            shared.get().append_all(&stream, partition, batches, count).await?;
+        }
+    }
     if has_differed.into_inner() { Err(ClientError::RunOver { run }) } else { Ok(()) }
 }
 

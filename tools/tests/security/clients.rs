@@ -216,3 +216,27 @@ fn worker_reads_its_token_file_again() {
 
     assert!(code == 0 && output.contains("2 acknowledged"), "{code}: {output}");
 }
+
+#[test]
+fn transactional_id_belongs_to_its_first_user() {
+    let secured = Secured::formed(1, 1);
+    secured.add_user("first", "--produce orders");
+    secured.add_user("second", "--produce orders");
+    secured.add_user("reader", "--consume orders");
+    secured.done(MEMBER, "stream create orders", "");
+    let produce = "produce orders --transaction job";
+
+    secured.done(As::Token("first"), produce, "a\n");
+
+    for (user, command, reason) in [
+        ("second", produce, "belongs to another user"),
+        ("reader", "produce orders --transaction own", "may not use transactions"),
+        ("first", "transaction list", "may not read the status"),
+    ] {
+        let (code, output) = secured.run(As::Token(user), "n1", command, "b\n");
+        assert!(code == 3 && output.contains(reason), "{user} {command}: {code} {output}");
+    }
+    secured.done(MEMBER, produce, "c\n");
+    secured.done(As::Token("first"), produce, "d\n");
+    assert_eq!(secured.done(As::Token("reader"), "consume orders", ""), "a\nc\nd\n");
+}

@@ -75,6 +75,12 @@ fn of_health(node: &Components, text: &mut MetricsText) {
     text.gauge("disk_stalled_seconds", "How long the disk has been stalled", stalled);
     let help = "Files with records that were dropped after an accepted loss";
     text.gauge("kept_record_files", help, node.health.kept_files());
+    let held_back = node.health.held_back();
+    let help = "Owned partitions whose readers wait for an open transaction";
+    text.gauge("partitions_held_back", help, held_back.count());
+    let help = "The longest time for which one transaction has held back such a partition";
+    text.gauge("held_back_seconds", help, held_back.longest().as_secs());
+    drop(held_back);
     let by_peer = |of: fn(&PeerLag) -> String| {
         report.lagging.iter().map(move |peer| (node.peers.name_of(peer.node), of(peer)))
     };

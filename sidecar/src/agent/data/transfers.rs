@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
@@ -18,6 +19,9 @@ use tokio::sync::Semaphore;
 use super::convert::{append_failed, read_failed};
 use super::outbox::Batches;
 use super::shard_port::{READ_BYTES_MAX, ShardPort};
+
+/// How long one request waits for the end of a transaction.
+const TRANSACTION_WAIT: Duration = Duration::from_millis(500);
 
 pub(super) fn serve(
     port: Rc<ShardPort>,
@@ -47,6 +51,19 @@ async fn export(
     budget: Arc<Semaphore>,
 ) -> Result<(Reply, Batches), DataError> {
     let partition = port.find_to_read(key)?;
+    // A transaction may stay open for an hour, and the client may be gone long before.
+    if (partition.stable_offset()..partition.watermarks().committed).contains(&Offset(from)) {
+        tokio::select! {
+            biased;
+            ended = partition.wait_for(Offset(from)) => {
+                ended.map_err(|it| read_failed(it, true))?;
+            }
+            () = port.runtime.sleep(TRANSACTION_WAIT) => {
+                let reason = format!("an open transaction holds back offset {from}");
+                return Err(DataError::Unavailable { reason });
+            }
+        }
+    }
     let bytes_max = bytes_max.clamp(1, u32::try_from(READ_BYTES_MAX).expect("it is small"));
     // The semaphore is never closed.
     let permit = budget.acquire_many_owned(bytes_max).await.ok();

@@ -6,6 +6,7 @@ mod clock_file;
 mod cluster_clock;
 mod disk_watch;
 mod findings;
+mod held_back;
 mod lags;
 mod lost_records;
 mod prober;
@@ -78,6 +79,7 @@ pub(crate) async fn run(monitor: HealthMonitor) {
         () = keep_probing(&monitor) => {}
         () = prober::run(&monitor.context, &monitor.health, &monitor.peers) => {}
         () = keep_examining_files(&monitor) => {}
+        () = keep_watching_transactions(&monitor) => {}
         () = keep_losses_reported(&monitor) => {}
         () = keep_time_stored(&monitor, stored) => {}
         () = raised(&mut stopping) => {}
@@ -119,6 +121,7 @@ fn measure(
     let of_space =
         [findings::check_space(name, disk, &load), monitor.load.queue_reserve.finding(name)];
     let blocked_port = findings::check_client_ports(name, monitor.health.client_ports());
+    let held_back = monitor.health.held_back().finding();
     HealthReport {
         applied: lags.applied,
         disk,
@@ -147,6 +150,7 @@ fn measure(
             .into_iter()
             .chain(blocked_port)
             .chain(monitor.consumers.findings())
+            .chain(held_back)
             .chain(findings::check_unclaimed(&monitor.context, &monitor.assignments.unclaimed()))
             .collect(),
         consumers: monitor.consumers.measured().worst(),
@@ -194,6 +198,14 @@ async fn keep_probing(monitor: &HealthMonitor) {
             .disk()
             .probe(&monitor.context.config().data_directory, monitor.context.now().boottime)
             .await;
+    }
+}
+
+async fn keep_watching_transactions(monitor: &HealthMonitor) {
+    loop {
+        sleep(PROBE_EVERY).await;
+        let sample = monitor.context.engine().map(held_back::sample).unwrap_or_default();
+        monitor.health.held_back().update(sample, monitor.context.now().boottime);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 use std::time::Duration;
 
 use palisade_engine::io::clock::Clock;
@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout_at};
 use super::client_ports::ClientPorts;
 use super::cluster_clock::{BootedAt, ClusterClock};
 use super::disk_watch::DiskWatch;
+use super::held_back::HeldBack;
 use super::reachability::Reachability;
 use crate::admin::ProgramMetrics;
 use crate::agent::sync::lock;
@@ -30,6 +31,7 @@ pub(crate) struct Health {
     client_ports: ClientPorts,
     /// Whether the run before this one has ended without a graceful stop.
     follows_crash: AtomicBool,
+    held_back: Mutex<HeldBack>,
     /// The losses that no operator has accepted yet.
     lost_records: Mutex<Option<Finding>>,
     /// Files with records that a replica dropped after an accepted loss.
@@ -66,6 +68,10 @@ impl Health {
     /// How many files hold records that were dropped after an accepted loss.
     pub(crate) fn kept_files(&self) -> usize {
         self.kept_files.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn held_back(&self) -> MutexGuard<'_, HeldBack> {
+        lock(&self.held_back)
     }
 
     pub(crate) fn reachability(&self) -> &Reachability {
