@@ -3,16 +3,22 @@
 use std::time::Duration;
 
 use palisade_sidecar::client::{
-    ClientError, DataClient, DataError, Decision, GroupClient, TransactionCalls, TransactionClient,
-    TransactionState,
+    ClientError, DataClient, DataClientConfig, DataError, Decision, GroupClient, TransactionCalls,
+    TransactionClient, TransactionState,
 };
 use palisade_sidecar::role::Answer;
 use palisade_sidecar::state::{Command, Policy, Refusal};
 use palisade_sidecar::types::TRANSACTIONS_STREAM;
+use palisade_sidecar::wire::frame::{receive, send};
+use palisade_sidecar::wire::hello::{Hello, HelloAnswer, Lane};
+use palisade_sidecar::wire::session::{FromNode, FromVoter, Registration, RegistrationRefusal};
+use palisade_sidecar_metadata::wire::hello::SESSION_MAGIC;
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
 
 use crate::harness::cluster::{Cluster, append, append_retrying, batch, read_all};
-use crate::harness::{TIMEOUT, admit, register};
+use crate::harness::{TIMEOUT, TWO_SECONDS, admit, register};
 
 /// Three nodes with the stream `out`, whose two partitions each have the record `first`.
 async fn cluster_with_stream() -> (Cluster, DataClient) {
@@ -209,5 +215,71 @@ async fn first_producer_is_refused_while_a_node_is_older() {
         let started = TransactionClient::start_with_timeout(cluster.client(), name, timeout).await;
         assert!(matches!(refusal(started), DataError::Invalid { .. }));
     }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn consumer_that_has_waited_for_a_position_is_not_fenced_by_its_own_attempts() {
+    let (cluster, client) = cluster_with_stream().await;
+    let member = GroupClient::new(client.clone(), "out").join("copier", &[0]).await.unwrap();
+    let mut producer = TransactionClient::start(client.clone(), "copier").await.unwrap();
+    let transaction = producer.begin().await.unwrap();
+    transaction.store(&member, &[(0, 1)]).await.unwrap();
+    let nodes = cluster.nodes.iter().map(|node| node.data_address().unwrap().to_string());
+    let config =
+        DataClientConfig { deadline: TWO_SECONDS, ..DataClientConfig::new(nodes.collect()) };
+    let impatient = GroupClient::new(DataClient::new(config), "out");
+
+    let started = Instant::now();
+    while !impatient
+        .join("copier", &[0])
+        .await
+        .unwrap_err()
+        .to_string()
+        .contains("open transaction")
+    {
+        assert!(started.elapsed() < TIMEOUT, "the error never names the transaction");
+    }
+    transaction.commit().await.unwrap();
+
+    let mut successor = GroupClient::new(client, "out").join("copier", &[0]).await.unwrap();
+    assert_eq!(successor.position(0), Some(1));
+    successor.commit(&[(0, 1)]).await.unwrap();
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn older_node_gets_no_session_once_transactions_exist() {
+    let cluster = Cluster::formed(1).await;
+    TransactionClient::start(cluster.client(), "job").await.unwrap();
+    let leader = &cluster.voters.configs[cluster.voters.leader().await];
+    let mut stream = TcpStream::connect(leader.listen).await.unwrap();
+    stream.write_all(&SESSION_MAGIC).await.unwrap();
+    let hello = Hello {
+        lane: Lane::Control,
+        cluster: None,
+        name: "old".into(),
+        node: None,
+        incarnation: 1,
+    };
+    send(&mut stream, &hello).await.unwrap();
+    receive::<HelloAnswer, _>(&mut stream, 4096).await.unwrap();
+    let registration = Registration {
+        name: "old".into(),
+        incarnation: 1,
+        storage_id: 7,
+        data_address: "127.0.0.1:1".into(),
+        admin_address: "127.0.0.1:2".into(),
+        rack: String::new(),
+    };
+
+    send(&mut stream, &FromNode::Register(registration)).await.unwrap();
+
+    let answer: FromVoter = receive(&mut stream, 4096).await.unwrap();
+    let FromVoter::Refused(RegistrationRefusal::Never { reason }) = answer else {
+        panic!("{answer:?}")
+    };
+    assert!(reason.contains("too old"), "{reason}");
+    assert!(cluster.voters.live().all(|voter| voter.view().node_by_name("old").is_none()));
     cluster.stop().await;
 }

@@ -1,4 +1,4 @@
-//! Tests the commands and the rules of layout 9, and that no rule applies before it.
+//! Tests the commands and the rules of layouts 9 and 10, and that no rule applies before them.
 
 use uuid::Uuid;
 
@@ -180,4 +180,51 @@ fn adopted_stream_has_no_owner_until_its_replicas_have_reported() {
     let view = &cluster.0.view;
     assert!(view.partitions().all(|(.., it)| it.owner().is_none() && it.must_ask.is_some()));
     assert_eq!(View::decode(&view.encode()).unwrap(), *view);
+}
+
+#[test]
+fn coordinators_need_the_current_incarnation_of_every_node_to_be_new() {
+    let mut cluster = Cluster::new(true);
+    let nodes = Vec::from_iter(cluster.0.view.nodes().map(|node| (node.id, node.incarnation)));
+    let note = |cluster: &mut Cluster, (node, incarnation)| {
+        cluster.apply(DirectoryCommand::NoteVersion { node, incarnation, version: 17 })
+    };
+    nodes.iter().for_each(|run| _ = note(&mut cluster, *run));
+    let Command::RegisterNode(restarted) = register("c", 2, 2) else { unreachable!() };
+    cluster.0.done(Command::RegisterNode(restarted));
+
+    note(&mut cluster, nodes[2]);
+    assert_eq!(cluster.safeguard(SafeguardChange::CreateCoordinators), "node_too_old");
+    note(&mut cluster, (nodes[2].0, 2));
+    assert_eq!(
+        [(); 2].map(|()| cluster.safeguard(SafeguardChange::CreateCoordinators)),
+        ["done"; 2]
+    );
+
+    let view = &cluster.0.view;
+    let stream = view.stream_by_name(super::TRANSACTIONS_STREAM).unwrap();
+    assert_eq!((stream.partitions.len(), stream.replicas), (8, 3));
+    assert_eq!((stream.policy, view.streams().count()), (super::Policy::SelfElect, 1));
+    let encoded = view.encode();
+    assert_eq!((encoded[0], View::decode(&encoded).unwrap()), (10, view.clone()));
+    let ids = nodes.iter().map(|(node, _)| u8::try_from(node.0).unwrap());
+    let table = ids.zip([1, 1, 2]).flat_map(|(node, incarnation)| [node, incarnation, 17]);
+    assert!(encoded.ends_with(&Vec::from_iter([3].into_iter().chain(table))));
+}
+
+#[test]
+fn ordinary_stream_with_the_name_of_the_coordinators_stays_what_it_is() {
+    let mut cluster = Cluster::new(true);
+    for (node, incarnation) in
+        Vec::from_iter(cluster.0.view.nodes().map(|it| (it.id, it.incarnation)))
+    {
+        cluster.apply(DirectoryCommand::NoteVersion { node, incarnation, version: 17 });
+    }
+    cluster.0.done(Command::CreateStream(create(super::TRANSACTIONS_STREAM, 1)));
+
+    assert_eq!(cluster.safeguard(SafeguardChange::CreateCoordinators), "stream_exists");
+
+    let stream = cluster.first_partition(super::TRANSACTIONS_STREAM).stream;
+    cluster.0.done(Command::DeleteStream { stream, expected_version: None });
+    assert_eq!(cluster.safeguard(SafeguardChange::CreateCoordinators), "done");
 }

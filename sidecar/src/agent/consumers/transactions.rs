@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 use futures_util::future::BoxFuture;
 use palisade_engine::id::{PartitionIndex, StreamId, StreamName};
@@ -33,8 +33,9 @@ const DELETIONS_MAX: usize = 4096;
 /// What a node knows and uses of the other nodes.
 #[derive(Debug, Default)]
 pub(super) struct Remote {
-    /// The id of the coordinators' stream. Once it exists, every node supports transactions.
-    coordinators: OnceLock<u128>,
+    /// The id of the coordinators' stream. Once it exists, every node supports transactions. It
+    /// changes only if restored metadata has lost the stream.
+    coordinators: Mutex<Option<u128>>,
     calls: Mutex<Option<TransactionCalls>>,
     /// Whether a stream was deleted, and when the voters were asked. One answer serves all
     /// partitions of a stream.
@@ -65,7 +66,7 @@ impl NodeTransactions {
 
     /// Returns the coordinator in a partition of that stream, if this node hosts it.
     pub fn coordinator(&self, partition: u32) -> Result<Coordinator, DataError> {
-        let stream = StreamId(*self.host.remote.coordinators.get().ok_or(DataError::NotOwner)?);
+        let stream = StreamId(lock(&self.host.remote.coordinators).ok_or(DataError::NotOwner)?);
         let id = PartitionId { stream, index: PartitionIndex(partition) };
         match self.host.get(&id).unwrap_or(Err(DataError::NotOwner))? {
             Hosted::Transactions(coordinator) => Ok(coordinator),
@@ -100,8 +101,11 @@ impl NodeTransactions {
         };
         let number = match number {
             Err(error) if !is_final(&error) => {
-                let calls = self.calls();
-                let remote = async move { calls.join(claim, partitions).await.map_err(refusal_of) };
+                let node = self.clone();
+                let remote = async move {
+                    let joined = node.calls().join(claim, partitions).await;
+                    joined.map_err(|error| node.remote_failed(error))
+                };
                 self.host.off_shard(remote).await
             }
             number => number,
@@ -135,7 +139,7 @@ impl NodeTransactions {
 
     /// Allows transactions in the engine, once the stream of the coordinators is known to exist.
     async fn find_coordinators(&self) -> Result<(), DataError> {
-        if self.host.remote.coordinators.get().is_some() {
+        if lock(&self.host.remote.coordinators).is_some() {
             return Ok(());
         }
         let client = self.calls().0;
@@ -156,7 +160,7 @@ impl NodeTransactions {
 
     fn note_coordinators(&self, stream: u128) -> Result<(), DataError> {
         self.context.engine().ok_or(DataError::Stopping)?.gate().allow_transactions();
-        self.host.remote.coordinators.get_or_init(|| stream);
+        *lock(&self.host.remote.coordinators) = Some(stream);
         Ok(())
     }
 
@@ -186,14 +190,18 @@ impl NodeTransactions {
         let started = Instant::now();
         let calls = self.calls();
         let ended = calls.end_in(participant.stream.as_str(), key, id, decision).await;
-        if let Err(ClientError::StreamReplaced { .. }) = ended {
+        match ended.map_err(|error| self.remote_failed(error)) {
+            Err(_) if self.is_deleted(key.stream, started).await => Ok(()),
+            ended => ended,
+        }
+    }
+
+    fn remote_failed(&self, error: ClientError) -> DataError {
+        if let ClientError::StreamReplaced { .. } = error {
             // That client would never reach the stream that has the name now.
             self.host.remote.disconnect();
         }
-        match ended {
-            Err(_) if self.is_deleted(key.stream, started).await => Ok(()),
-            ended => ended.map_err(refusal_of),
-        }
+        refusal_of(error)
     }
 
     /// Asks the voters, unless they have been asked after `since`.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use palisade_engine::groups::{METADATA_BYTES_MAX, Position};
+use palisade_engine::groups::{Joined, METADATA_BYTES_MAX, Position};
 use palisade_engine::queue::{Delivery, Queue, QueueError, Receipt};
 use palisade_engine::{Offset, Partition};
 use palisade_sidecar_metadata::state::{QueueConfig, StreamRole};
@@ -16,8 +16,8 @@ use palisade_sidecar_metadata::wire::reads::Origin;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::outbox::Batches;
-use super::shard_port::{READ_BYTES_MAX, READ_WAIT_MAX, ShardPort};
-use crate::agent::consumers::errors::queue_failed;
+use super::shard_port::{READ_BYTES_MAX, READ_WAIT_MAX, ShardPort, TRANSACTION_WAIT};
+use crate::agent::consumers::errors::{group_failed, queue_failed};
 use crate::agent::consumers::groups::GroupService;
 use crate::agent::consumers::{Hosted, voters};
 
@@ -43,7 +43,9 @@ pub(super) async fn serve(
         },
         (ConsumerCall::Queue(_), _) => Err(DataError::NotAQueue),
         (ConsumerCall::Groups(call), StreamRole::Groups) => match hosted(port, &partition)? {
-            Hosted::Groups(service) => Box::pin(serve_groups(&service, call, origin, budget)).await,
+            Hosted::Groups(service) => {
+                Box::pin(serve_groups(port, &service, call, origin, budget)).await
+            }
             _ => Err(DataError::NotALog),
         },
         (ConsumerCall::Groups(_), _) => {
@@ -151,7 +153,34 @@ fn delivered(deliveries: &[Delivery]) -> (ConsumerResponse, Batches) {
     (response, Batches { payloads, ..Batches::default() })
 }
 
+/// Gives up if it has to wait for a transaction. The client tries again, and a request that it has
+/// abandoned would fence it when the transaction ends.
+async fn join(
+    port: &ShardPort,
+    service: &GroupService,
+    group: &str,
+    partitions: Vec<u32>,
+) -> Result<Joined, DataError> {
+    let find_transaction = async {
+        loop {
+            port.runtime.sleep(TRANSACTION_WAIT).await;
+            let pending = service.groups.pending(group).await.map_err(group_failed)?;
+            if let Some(partition) = partitions.iter().find(|it| pending.contains(it)) {
+                let reason =
+                    format!("an open transaction has stored the position in partition {partition}");
+                return Err(DataError::Unavailable { reason });
+            }
+        }
+    };
+    tokio::select! {
+        biased;
+        joined = service.join(group, partitions.clone()) => joined,
+        refused = find_transaction => refused,
+    }
+}
+
 async fn serve_groups(
+    port: &ShardPort,
     service: &GroupService,
     call: GroupCall,
     origin: Origin,
@@ -161,7 +190,7 @@ async fn serve_groups(
     let mut permit = None;
     let response = match call {
         GroupCall::Join { group, partitions } => {
-            service.join(&group, partitions).await.map(|joined| {
+            join(port, service, &group, partitions).await.map(|joined| {
                 let offsets = joined.offsets.iter().map(|offset| offset.map(|it| it.0)).collect();
                 ConsumerResponse::Joined { generation: joined.generation, offsets }
             })

@@ -31,6 +31,13 @@ pub const READ_BYTES_MAX: usize = 1 << 20;
 /// The longest time that a read waits for a record, whatever it requests. Its client may be gone.
 pub(super) const READ_WAIT_MAX: Duration = Duration::from_secs(30);
 
+/// How long one request waits for the end of a transaction.
+pub(super) const TRANSACTION_WAIT: Duration = Duration::from_millis(500);
+
+/// The batches that wait for a coordinator are outside the shard's arena, so they have a limit of
+/// their own. Further ones are rejected as busy.
+const JOINING_BYTES_MAX: usize = 32 << 20;
+
 /// What the connections of one shard share.
 pub(super) struct ShardPort {
     pub(super) service: DataService,
@@ -39,6 +46,8 @@ pub(super) struct ShardPort {
     pub(super) runtime: Rc<dyn Runtime>,
     /// The bytes of batches in the writes to clients that are in flight.
     pub(super) unsent_bytes: Cell<usize>,
+    /// One permit for each byte of the batches that wait for a transaction's coordinator.
+    pub(super) joining_budget: Semaphore,
     partitions: RefCell<HashMap<PartitionKey, Rc<Partition>>>,
 }
 
@@ -55,6 +64,7 @@ impl ShardPort {
             index,
             runtime,
             unsent_bytes: Cell::new(0),
+            joining_budget: Semaphore::new(JOINING_BYTES_MAX),
             partitions: RefCell::default(),
         }
     }

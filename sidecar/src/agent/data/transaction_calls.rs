@@ -79,9 +79,13 @@ impl TransactionServer {
                     result => return Ok(appended(result.map_err(append_error)?).into()),
                 }
             }
+            let bytes = u32::try_from(batch.bytes()).expect("a batch is bounded");
+            let permit = self.port.joining_budget.try_acquire_many(bytes).ok();
+            let permit = permit.ok_or(DataError::Busy { retry_after_ms: 10 })?;
             let ticket = self.node.ticket(&partition).await?;
             let epoch = claim.epoch;
             let id = self.node.join(claim, vec![joined]).await?;
+            drop(permit);
             let writer = ticket.for_transaction(id.number);
             let append = writer.append(batch, options);
             self.remember(slot, (epoch, writer));

@@ -2,7 +2,6 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
@@ -18,10 +17,7 @@ use tokio::sync::Semaphore;
 
 use super::convert::{append_failed, read_failed};
 use super::outbox::Batches;
-use super::shard_port::{READ_BYTES_MAX, ShardPort};
-
-/// How long one request waits for the end of a transaction.
-const TRANSACTION_WAIT: Duration = Duration::from_millis(500);
+use super::shard_port::{READ_BYTES_MAX, ShardPort, TRANSACTION_WAIT};
 
 pub(super) fn serve(
     port: Rc<ShardPort>,
