@@ -29,7 +29,8 @@ impl OpenProducer {
         let mut child = command.spawn().unwrap();
         child.stdin.as_mut().unwrap().write_all(input.as_bytes()).unwrap();
         cluster.until("the transaction holds readers back", || {
-            attempt(cluster, "consume s", "").2.contains("an open transaction holds back")
+            let (code, _, errors) = attempt(cluster, "consume s --deadline 1s", "");
+            code == 4 && errors.contains("an open transaction holds back")
         });
         OpenProducer(child)
     }
@@ -126,7 +127,8 @@ fn transaction_whose_end_was_lost_is_aborted_by_the_operator() {
         attempt(&cluster, &format!("partition recover s --from {second} --yes"), "").0 == 0
     });
     run(&cluster, "produce s --deadline 60s", "b\n");
-    assert_eq!(sorted_lines(&cluster, "s"), ["a"]);
+    let (code, output, _) = attempt(&cluster, "consume s --deadline 5s", "");
+    assert_eq!((code, &*output), (4, "a\n"));
 
     let aborted = run_json(&cluster, "partition abort s/0");
 

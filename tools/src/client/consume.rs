@@ -4,6 +4,8 @@
 use std::collections::BTreeSet;
 use std::io::{BufWriter, Write};
 use std::ops::ControlFlow::{Break, Continue};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
@@ -33,9 +35,6 @@ const FOLLOW_WAIT: Duration = Duration::from_secs(5);
 /// How often to poll a partition that has not reached the start offset yet.
 const SHORT_PAUSE: Duration = Duration::from_millis(500);
 
-/// Without `--follow`, a partition ends at a transaction that stays open for this long.
-const TRANSACTION_WAIT: Duration = Duration::from_secs(1);
-
 /// The maximum number of read results that wait to be printed.
 const READS_WAITING_MAX: usize = 4;
 
@@ -53,6 +52,7 @@ pub(crate) async fn run(args: &ConsumeArgs, json: bool) -> anyhow::Result<Outcom
     let positions = Positions::new(&client, &args.stream, args.group.clone());
     // A consumer group commits after each read, which makes large reads of one partition cheaper.
     let shared = (read.len() > 1 && args.group.is_none()).then(ReadGroup::default);
+    let is_held_back = Arc::<AtomicBool>::default();
     let scan = |partition, from| Scan {
         client: client.clone(),
         stream: args.stream.clone(),
@@ -62,6 +62,7 @@ pub(crate) async fn run(args: &ConsumeArgs, json: bool) -> anyhow::Result<Outcom
         is_followed: args.follow,
         positions: positions.clone(),
         timeout_after: args.client.deadline,
+        is_held_back: is_held_back.clone(),
     };
     // Without a voter, only the partitions that a node currently serves are known.
     let known = client.partitions(&args.stream).await.map_err(super::classify)?;
@@ -81,6 +82,7 @@ pub(crate) async fn run(args: &ConsumeArgs, json: bool) -> anyhow::Result<Outcom
     }
     drop(answers);
     write_out(arriving, &positions, args, json).await?;
+    let is_complete = is_complete && !is_held_back.load(Ordering::Relaxed);
     Ok(if is_complete { Outcome::Done } else { Outcome::Unknown })
 }
 
@@ -197,8 +199,11 @@ struct Scan {
     shared: Option<ReadGroup>,
     is_followed: bool,
     positions: Positions,
-    /// How long to retry when a new owner of an earlier release denies records that exist.
+    /// How long to wait for records that exist, but that a transaction holds back or a new owner of
+    /// an earlier release denies.
     timeout_after: Duration,
+    /// Whether any scan has ended at an open transaction.
+    is_held_back: Arc<AtomicBool>,
 }
 
 impl Scan {
@@ -230,10 +235,19 @@ impl Scan {
         Ok(reader)
     }
 
-    /// An owner of an earlier release has no transactions, and one that is down cannot tell.
-    async fn is_held_back(&self, offset: u64) -> bool {
+    /// Handles a partition that does not serve the records which it had when this command started.
+    /// A transaction holds them back, or else they are lost.
+    async fn end_early(&self, next: u64) -> Result<(), ClientError> {
+        let Scan { stream, partition, .. } = self;
         let calls = TransactionCalls(self.client.clone());
-        matches!(calls.holding_back(&self.stream, self.partition, offset).await, Ok(Some(_)))
+        if !matches!(calls.holding_back(stream, *partition, next).await, Ok(Some(_))) {
+            return Err(DataError::BeyondEnd { committed: next }.into());
+        }
+        eprintln!(
+            "{stream}/{partition}: an open transaction holds back the records from offset {next} on"
+        );
+        self.is_held_back.store(true, Ordering::Relaxed);
+        Ok(())
     }
 
     async fn read_to_end(&self, answers: &Sender<Answer>) -> Result<(), ClientError> {
@@ -262,19 +276,9 @@ impl Scan {
             let next = reader.position();
             match reader.read(READ_BYTES, wait).await {
                 Ok(answer) if !self.is_followed && answer.next_offset == next => {
-                    let waited = missing_since.get_or_insert_with(Instant::now).elapsed();
-                    if waited >= TRANSACTION_WAIT.min(self.timeout_after)
-                        && self.is_held_back(next).await
+                    if missing_since.get_or_insert_with(Instant::now).elapsed() > self.timeout_after
                     {
-                        eprintln!(
-                            "{stream}/{partition}: an open transaction holds back the records from \
-                             offset {next} on"
-                        );
-                        return Ok(());
-                    }
-                    // The log has lost records that it had when this command started.
-                    if waited > self.timeout_after {
-                        return Err(DataError::BeyondEnd { committed: next }.into());
+                        return self.end_early(next).await;
                     }
                     sleep(UNREACHABLE_PAUSE).await;
                 }
