@@ -73,6 +73,7 @@
 //! | retry appends without duplicates | [`client::ProducerClient`] |
 //! | send single records, batched and pipelined | [`client::BatchingProducer`] |
 //! | consume a queue, or store how far a log was read | [`client::QueueClient`], [`client::GroupClient`] |
+//! | append and store positions atomically | [`client::TransactionClient`] |
 //! | serve your own protocol on a node | [`NodeAgent::engine`], [`NodeAgent::routes`], [`NodeOptions`] |
 //! | manage streams, nodes and voters, or read the cluster's status | [`admin::AdminClient`] |
 //! | use TLS, tokens and rights | [`security`] |
@@ -136,8 +137,13 @@ pub fn random_uuid() -> uuid::Uuid {
     palisade_sidecar_metadata::host::random_uuid()
 }
 
-// The example in the guide to queues is a doctest of this crate.
+// The examples in these guides are doctests of this crate.
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/QUEUES.md")]
 #[derive(Debug)]
 struct Queues;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/TRANSACTIONS.md")]
+#[derive(Debug)]
+struct Transactions;
