@@ -66,6 +66,16 @@ impl Brokers {
     }
 
     pub(crate) fn kafka(java: &Java, directory: PathBuf, count: usize) -> Brokers {
+        Brokers::kafka_with(java, directory, count, "")
+    }
+
+    /// `settings` has further lines of each broker's properties.
+    pub(crate) fn kafka_with(
+        java: &Java,
+        directory: PathBuf,
+        count: usize,
+        settings: &str,
+    ) -> Brokers {
         let mut brokers = Brokers::new(directory);
         let (controllers, voters) = voters(count, |id| format!("{id}@"));
         for (id, controller) in controllers.iter().enumerate() {
@@ -80,7 +90,8 @@ impl Brokers {
                  log.dirs={}\n\
                  min.insync.replicas={}\n\
                  offsets.topic.replication.factor={count}\n\
-                 group.initial.rebalance.delay.ms=0\n",
+                 group.initial.rebalance.delay.ms=0\n\
+                 {settings}",
                 data.display(),
                 count / 2 + 1,
             );

@@ -4,7 +4,9 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
+use kafka_protocol::messages::{RequestHeader, ResponseHeader};
+use kafka_protocol::protocol::{self as current, Decodable, Encodable, HeaderVersion};
 use palisade_benches::stopwatch::{Stopwatch, pause};
 use palisade_kafka::protocol::{Api, Request, decode_response, encode_request};
 
@@ -56,13 +58,36 @@ impl Connection {
         self.stream.write_all(frame).expect("the broker reads");
     }
 
-    pub(crate) fn receive<R: Request>(&mut self) -> R::Response {
+    fn receive_frame(&mut self) -> Bytes {
         let mut length = [0; 4];
         self.stream.read_exact(&mut length).expect("the broker responds");
         self.buffer.resize(u32::from_be_bytes(length) as usize, 0);
         self.stream.read_exact(&mut self.buffer).expect("the broker responds");
-        let frame = self.buffer.split().freeze();
-        decode_response::<R>(frame, version::<R>()).expect("the response is valid").1
+        self.buffer.split().freeze()
+    }
+
+    pub(crate) fn receive<R: Request>(&mut self) -> R::Response {
+        decode_response::<R>(self.receive_frame(), version::<R>()).expect("the response is valid").1
+    }
+
+    /// Sends a message of the `kafka-protocol` crate, which has the current versions.
+    pub(crate) fn call_in<R: current::Request>(
+        &mut self,
+        version: i16,
+        request: &R,
+    ) -> R::Response {
+        let header =
+            RequestHeader::default().with_request_api_key(R::KEY).with_request_api_version(version);
+        let mut frame = vec![0; 4];
+        header.encode(&mut frame, R::header_version(version)).expect("it is valid");
+        request.encode(&mut frame, version).expect("it is valid");
+        let length = u32::try_from(frame.len() - 4).expect("it is small");
+        frame[..4].copy_from_slice(&length.to_be_bytes());
+        self.send(&frame);
+        let mut frame = self.receive_frame();
+        ResponseHeader::decode(&mut frame, R::Response::header_version(version))
+            .expect("it is valid");
+        R::Response::decode(&mut frame, version).expect("the response is valid")
     }
 
     pub(crate) fn call<R: Request>(&mut self, request: &R) -> R::Response {

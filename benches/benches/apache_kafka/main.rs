@@ -6,7 +6,8 @@
 //!
 //! Goals: against Kafka with syncs, four times the throughput and a quarter of the p99. Against its
 //! defaults, the same throughput for writing and for a cold read. With three replicas, 1,000
-//! partitions keep 0.9 of the throughput of 100. A lag monitor takes no longer than on Kafka.
+//! partitions keep 0.9 of the throughput of 100. A lag monitor takes no longer than on Kafka. Small
+//! transactions run twice as fast as on Kafka with syncs.
 
 #![expect(clippy::cast_precision_loss, reason = "rates are only displayed")]
 
@@ -16,6 +17,7 @@ mod consumer;
 mod java;
 mod lag_monitor;
 mod topic;
+mod transactions;
 
 use std::fs::File;
 use std::time::Duration;
@@ -29,6 +31,7 @@ use palisade_benches::ratio::{Comparison, RatioTable, is_measuring, is_wanted, r
 use palisade_benches::scratch::Scratch;
 use palisade_benches::stopwatch::{Stopwatch, pause};
 use topic::{RECORD_BYTES, Topic};
+use transactions::Producer;
 
 /// A round of writing ends after this time, or this many records on all replicas together.
 const WRITE_MS: u64 = 3_000;
@@ -183,7 +186,41 @@ fn compare_lag_monitors(table: &mut RatioTable, java: &Java) {
     }
 }
 
+fn compare_transactions(table: &mut RatioTable, java: &Java) {
+    let work = "small transactions";
+    if !is_wanted(work) {
+        return;
+    }
+    let scratch = Scratch::new(env!("CARGO_TARGET_TMPDIR"));
+    let brokers = [
+        Brokers::palisade(scratch.join("palisade"), 1),
+        Brokers::kafka_with(java, scratch.join("kafka"), 1, transactions::KAFKA_SETTINGS),
+    ];
+    let [mut palisade, mut kafka] = brokers.each_ref().map(|brokers| {
+        Topic::create(brokers, transactions::TOPIC, transactions::PARTITIONS, &[]);
+        let start = |number| Producer::start(brokers.addresses()[0], format!("bench {number}"));
+        let mut producers = Vec::from_iter((0..16).map(start));
+        // The JVM compiles its hot code during this round.
+        transactions::rate(&mut producers, Duration::from_millis(scaled(10 * WRITE_MS)));
+        producers
+    });
+    let length = Duration::from_millis(scaled(WRITE_MS));
+    for (count, name) in [(1, "one producer"), (16, "16 producers")] {
+        let comparison = Comparison {
+            work: format!("{work}, {name}"),
+            unit: "transactions/s",
+            beside: "Kafka with syncs",
+            relation: Relation::Ratio,
+            goal: Some(Goal::RelationAtLeast(2.0)),
+        };
+        let round =
+            |producers: &mut [Producer]| transactions::rate(&mut producers[..count], length);
+        table.alternate(comparison, || round(&mut palisade), || round(&mut kafka));
+    }
+}
+
 fn compare_with_kafka(table: &mut RatioTable, java: &Java) {
+    compare_transactions(table, java);
     compare_lag_monitors(table, java);
     for (replicas, name) in [(1, "one replica"), (3, "three replicas")] {
         for partitions in [100, 1_000] {
