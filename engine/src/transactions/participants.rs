@@ -85,7 +85,8 @@ impl<'a> StoredParticipants<'a> {
             let value = changed.entry(key).or_insert_with_key(|key| {
                 let name = participant.stream.as_str().as_bytes();
                 let length = u8::try_from(name.len()).expect("a stream's name is short");
-                self.table.get(key).map_or([&[length], name].concat(), |value| value.to_vec())
+                let stored = self.table.get(key).filter(|value| !value.is_empty());
+                stored.map_or([&[length], name].concat(), |value| value.to_vec())
             });
             let at = 1 + usize::from(value[0]) + bit / 8;
             value.resize(value.len().max(at + 1), 0);
