@@ -18,6 +18,7 @@ macro_rules! on_both_disks {
     };
 }
 
+mod coordinator;
 mod log_changes;
 mod many_aborts;
 mod positions;

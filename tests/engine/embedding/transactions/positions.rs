@@ -6,9 +6,10 @@ use futures_util::future::{Either, select};
 use palisade_engine::Offset;
 use palisade_engine::groups::{GroupError, Groups};
 use palisade_engine::transactions::{Decision, TransactionError, TransactionId};
+use palisade_engine::transfer::{self, AppendTimes};
 use palisade_tests::World;
 
-use super::Shop;
+use super::{Shop, open};
 
 const GROUP: &str = "billing";
 
@@ -29,6 +30,7 @@ on_both_disks!(
     later_reset_or_deletion_wins_over_a_pending_position,
     late_position_is_refused_after_the_end,
     many_positions_are_applied_in_several_steps,
+    copy_of_the_groups_drops_the_pending_positions,
 );
 
 fn position_moves_only_with_the_commit(world: &impl World) {
@@ -153,5 +155,30 @@ fn many_positions_are_applied_in_several_steps(world: &impl World) {
 
         let joined = shop.groups.join(GROUP, all).await.unwrap();
         assert_eq!(joined.offsets, [Some(Offset(5)); PARTITIONS as usize]);
+    });
+}
+
+/// No coordinator will ever end the transaction in the copy.
+fn copy_of_the_groups_drops_the_pending_positions(world: &impl World) {
+    let shop = Shop::open(world);
+    world.run(async {
+        let generation = join(&shop.groups).await;
+        shop.groups.commit(GROUP, generation, vec![(0, Offset(2))]).await.unwrap();
+        let mut producer = shop.producer("billing").await;
+        let mut transaction = producer.begin();
+        transaction.store(&shop.groups, GROUP, generation, [(0, Offset(5))]).await.unwrap();
+        let source = open(&shop.engine, "groups/0").await;
+        let copy = open(&shop.engine, "copy/0").await;
+
+        while let from = copy.watermarks().log_end
+            && from < source.watermarks().committed
+        {
+            let batches = transfer::export(&source, from, 1 << 20).await.unwrap().batches;
+            let bytes = batches.iter().flat_map(|it| it.bytes().to_vec()).collect();
+            transfer::import(&copy, Offset(0), bytes, AppendTimes::New).await.unwrap();
+        }
+
+        let joined = Groups::open(copy).await.unwrap().join(GROUP, vec![0]).await.unwrap();
+        assert_eq!(joined.offsets, [Some(Offset(2))]);
     });
 }

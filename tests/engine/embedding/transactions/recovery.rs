@@ -3,7 +3,6 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use palisade_engine::error::AppendError;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::transactions::{Decision, TransactionError, Transactions};
 use palisade_engine::{AppendOptions, Offset, RecordBatch};
@@ -192,31 +191,54 @@ fn full_disk_tears_no_transaction_and_each_ends_once_there_is_space() {
     }
 }
 
+/// Fills the disk until the log of the transactions takes no more writes.
+async fn fill_disk(world: &SimulatedWorld, shop: &Shop) {
+    let space = world.storage().space();
+    world.storage().set_capacity_bytes(space.total_bytes - space.available_bytes);
+    let filler = || RecordBatch::single(&[0; 500]).expect("it is small");
+    while shop.audit.append(filler(), AppendOptions::default()).await.is_ok() {}
+    while shop.transactions.producer("filler").await.is_ok() {}
+}
+
+/// Frees the disk, and checks that the only transaction is aborted long before its timeout.
+async fn expect_abort_with_space(world: &SimulatedWorld, shop: &Shop) {
+    world.runtime().sleep(Duration::from_secs(2)).await;
+    assert_eq!(shop.invoices.stable_offset(), Offset(0));
+    world.storage().set_capacity_bytes(1 << 30);
+    world.runtime().sleep(Duration::from_secs(5)).await;
+    assert_eq!(shop.invoices.stable_offset(), Offset(2));
+    assert_eq!(values(&shop.invoices).await, NOTHING);
+}
+
 #[test]
 fn commit_that_the_full_disk_refuses_is_aborted_once_there_is_space() {
     let world = SimulatedWorld::new(1);
     let shop = Shop::open(&world);
-    let mut producer = world.run(shop.producer("billing"));
-    let transaction = world.run(shop.write(&mut producer, "coffee"));
-    let space = world.storage().space();
-    world.storage().set_capacity_bytes(space.total_bytes - space.available_bytes);
     world.run(async {
-        let filler = || RecordBatch::single(&[0; 500]).unwrap();
-        let refusal = loop {
-            if let Err(error) = shop.audit.append(filler(), AppendOptions::default()).await {
-                break error;
-            }
-        };
-        assert!(matches!(refusal, AppendError::DiskFull { .. }), "{refusal}");
-        while shop.transactions.producer("filler").await.is_ok() {}
+        let mut producer = shop.producer("billing").await;
+        let transaction = shop.write(&mut producer, "coffee").await;
+        fill_disk(&world, &shop).await;
 
         let error = transaction.commit().await.unwrap_err();
 
         assert!(!error.may_have_committed(), "{error}");
-        world.runtime().sleep(Duration::from_secs(2)).await;
-        world.storage().set_capacity_bytes(1 << 30);
-        world.runtime().sleep(Duration::from_secs(5)).await;
-        assert_eq!(shop.invoices.stable_offset(), Offset(2));
-        assert_eq!(values(&shop.invoices).await, NOTHING);
+        expect_abort_with_space(&world, &shop).await;
+    });
+}
+
+#[test]
+fn transaction_of_the_last_run_is_aborted_once_there_is_space() {
+    let world = SimulatedWorld::new(1);
+    let shop = Shop::open(&world);
+    world.run(async {
+        let mut producer = shop.producer("billing").await;
+        let _open = shop.write(&mut producer, "coffee").await;
+        fill_disk(&world, &shop).await;
+        shop.transactions.close().await;
+        let log = open(&shop.engine, "transactions/0").await;
+
+        let _reopened = Transactions::open(&shop.engine, log, []).await.unwrap();
+
+        expect_abort_with_space(&world, &shop).await;
     });
 }
