@@ -13,6 +13,7 @@ mod model_tests;
 mod queues;
 mod segment_crashes;
 mod starvation;
+mod transactions;
 mod whole_engine;
 mod workload;
 mod world;

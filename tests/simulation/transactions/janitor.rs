@@ -1,0 +1,49 @@
+//! The changes and faults beside the transactions: trims, compaction, closed logs, a full disk, and
+//! ends that arrive late.
+
+use fastrand::Rng;
+use palisade_engine::Offset;
+use palisade_engine::transactions::Phase;
+
+use super::bank::{ACCOUNTS, Bank, DISK_BYTES, JOURNALS, LOGS};
+
+pub(super) async fn run(bank: &Bank<'_>, mut random: Rng) {
+    let storage = bank.world.storage();
+    loop {
+        bank.pause(&mut random, 250).await;
+        match random.u8(..10) {
+            0..2 => {
+                let journal = bank.log(JOURNALS[random.usize(..2)]).await;
+                let to = Offset(random.u64(..=journal.watermarks().committed.0));
+                journal.trim(to).await.iter().for_each(|_| bank.books.reach("trim"));
+            }
+            2..6 => {
+                let accounts = bank.log(ACCOUNTS[random.usize(..2)]).await;
+                accounts.compact().await.iter().for_each(|_| bank.books.reach("compaction"));
+            }
+            6 => drop(bank.log(random.usize(..LOGS)).await.roll().await),
+            7 => drop(bank.log(random.usize(..LOGS)).await.close_partition().await),
+            8 => {
+                let space = storage.space();
+                let used_bytes = space.total_bytes - space.available_bytes;
+                storage.set_capacity_bytes(used_bytes + random.u64(..64 << 10));
+            }
+            _ => storage.set_capacity_bytes(DISK_BYTES),
+        }
+    }
+}
+
+/// Acts as a replaced coordinator, whose ends arrive during later transactions of their producers.
+pub(super) async fn repeat_ends(bank: &Bank<'_>, mut random: Rng) {
+    loop {
+        bank.pause(&mut random, 5).await;
+        for status in bank.transactions.list().await.expect("they are open").into_iter().take(3) {
+            let Phase::Ending(decision) = status.phase else { continue };
+            bank.pause(&mut random, 50).await;
+            for log in 0..LOGS {
+                let ended = bank.log(log).await.end_transaction(status.transaction, decision).await;
+                ended.iter().for_each(|_| bank.books.reach("repeated end"));
+            }
+        }
+    }
+}
