@@ -19,6 +19,7 @@ mod removed_replicas;
 mod repairs;
 mod resets;
 mod shared_promises;
+mod transactions;
 mod truncations;
 mod without_majority;
 
