@@ -35,7 +35,7 @@ const fn recovery(name: &'static str, run: fn(&[u8])) -> Target {
     Target { name, run, seeds: edits::seeds, mutate: edits::mutate, mutations: 200 }
 }
 
-pub const TARGETS: [Target; 20] = [
+pub const TARGETS: [Target; 21] = [
     parser("batches", parsers::batch, seeds::batches),
     parser("structures", parsers::structure, seeds::structures),
     parser("row_tails", parsers::row_tail, seeds::row_tails),
@@ -58,6 +58,7 @@ pub const TARGETS: [Target; 20] = [
         mutations: 50,
         ..recovery("bulk_files", |input| directory::recover(Part::BulkFiles, input))
     },
+    Target { mutations: 100, ..recovery("transactions", directory::transactions::recover) },
     recovery("directory", |input| directory::recover(Part::Everything, input)),
 ];
 

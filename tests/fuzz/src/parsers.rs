@@ -5,7 +5,10 @@ use std::sync::LazyLock;
 
 use bytes::Bytes;
 use palisade_engine::format::{self as f, BATCH_HEADER_BYTES, RecordBatch, StoredBatch};
+use palisade_engine_format::compaction::without_role;
+use palisade_engine_format::id::Offset;
 use palisade_engine_format::row::{encode_row, tail_of_row};
+use palisade_engine_format::transaction::{Abort, AbortList, Aborts, Decision, Role};
 use palisade_kafka::protocol::{self as p, Api, Decoder, Request, RequestHeader};
 use palisade_kafka_records::{Batch, HEADER_BYTES, set_append_time};
 use palisade_sidecar::fuzzing as sidecar;
@@ -27,7 +30,9 @@ fn sealed(input: &[u8], covered: Option<usize>) -> Vec<u8> {
 /// A stored batch, and its payload as a client would send it.
 pub(crate) fn batch(input: &[u8]) {
     let bytes = Bytes::from(sealed(input, None));
-    black_box(StoredBatch::decode(&bytes).is_ok());
+    if let Ok(checked) = StoredBatch::decode(&bytes) {
+        check_role(checked);
+    }
     let Ok(stored) = StoredBatch::decode_trusted(&bytes) else { return };
     black_box((stored.descriptor().is_ok(), stored.next_offset(), stored.iter().count()));
     black_box(stored.record_bytes(stored.base_offset()));
@@ -51,6 +56,22 @@ pub(crate) fn batch(input: &[u8]) {
     }
 }
 
+/// What a read, an export and compaction make of a batch of a transaction.
+fn check_role(batch: StoredBatch) {
+    let Some(role) = batch.role() else { return };
+    if let Role::List { .. } = role {
+        AbortList::decode(&batch.payload()).expect("the check of the batch has decoded it");
+    }
+    let plain = StoredBatch::decode(without_role(&batch).bytes()).expect("it is valid");
+    assert_eq!((plain.role(), plain.next_offset()), (None, batch.next_offset()));
+    assert!(plain.iter().eq(batch.iter()));
+    let Role::Data(id) = role else { return };
+    let abort = Abort { id, first: batch.base_offset(), end: batch.next_offset() };
+    let mut hidden = [batch];
+    Aborts::new(vec![abort]).hide(&mut hidden);
+    assert_eq!(hidden[0].iter().count(), 0);
+}
+
 /// Every structure that starts with an envelope.
 pub(crate) fn structure(input: &[u8]) {
     for bytes in [sealed(input, None), sealed(input, Some(input.len()))] {
@@ -69,7 +90,7 @@ pub(crate) fn structure(input: &[u8]) {
     }
 }
 
-/// The compaction state and the timestamp index after a row's checkpoint.
+/// The transactions, the compaction state and the timestamp index after a row's checkpoint.
 pub(crate) fn row_tail(input: &[u8]) {
     const CHECKPOINT: &[u8] = include_bytes!("../../../engine/tests/golden/checkpoint.v4.bin");
     let checkpoint = f::Checkpoint::decode(CHECKPOINT).expect("it is valid");
@@ -77,9 +98,20 @@ pub(crate) fn row_tail(input: &[u8]) {
     if let Some(state) = &mut tail.compaction {
         state.age_tombstones(state.marks.horizon, state.floor_time);
     }
+    if let Some(spans) = &mut tail.transactions {
+        let open = Vec::from_iter(spans.open().iter().map(|(id, it)| (*id, it.start)));
+        for (id, first) in open {
+            let Some(end) = spans.covered().checked_add(2) else { break };
+            let list = Offset(end.0 - 1);
+            spans.apply(spans.covered()..list, Role::End { id, decision: Decision::Abort, first });
+            spans.apply(list..end, Role::List { below: first });
+        }
+        spans.forget_below(Offset(2));
+        black_box(spans.lists_for(Offset(2)..spans.covered()).count());
+    }
     let again =
         tail_of_row(&encode_row(&checkpoint, tail.clone())).expect("an encoded row decodes");
-    assert_eq!(again.compaction, tail.compaction);
+    assert_eq!((again.transactions, again.compaction), (tail.transactions, tail.compaction));
 }
 
 /// A log entry, applied to each of the golden snapshots.

@@ -34,7 +34,9 @@ fn samples(file: &str, kind: &str) -> Seeds {
 }
 
 pub(crate) fn batches() -> Seeds {
-    ["batch", "marker"].map(|part| files(&golden("engine/tests/golden"), part)).concat()
+    ["batch", "marker", "transaction-", "abort-list"]
+        .map(|part| files(&golden("engine/tests/golden"), part))
+        .concat()
 }
 
 pub(crate) fn structures() -> Seeds {
@@ -42,9 +44,10 @@ pub(crate) fn structures() -> Seeds {
 }
 
 pub(crate) fn row_tails() -> Seeds {
-    let [state, index] = ["compaction_state", "timestamp_index"]
+    let [spans, state, index] = ["transaction_spans", "compaction_state", "timestamp_index"]
         .map(|part| files(&golden("engine/tests/golden"), part).concat());
-    vec![[&[2][..], &state, &index].concat(), index]
+    let compacted = [&[2][..], &state, &index].concat();
+    vec![[&[3][..], &spans, &compacted].concat(), compacted, index]
 }
 
 pub(crate) fn replica_frames() -> Seeds {

@@ -9,7 +9,9 @@ use palisade_engine::groups::Groups;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::keyed::KeyedState;
 use palisade_engine::queue::{Queue, Settlement};
-use palisade_engine::{AppendOptions, Offset, Partition, RecordBatch};
+use palisade_engine::transactions::{Decision, TransactionId, Transactions};
+use palisade_engine::{AppendOptions, Engine, Offset, Partition, RecordBatch};
+use palisade_tests::world::name;
 use palisade_tests::{SimulatedWorld, World, batch};
 
 use crate::directory::samples::small_engine;
@@ -17,7 +19,9 @@ use crate::directory::samples::small_engine;
 const KEYED: u8 = 1;
 const QUEUE: u8 = 2;
 const GROUPS: u8 = 3;
+const TRANSACTIONS: u8 = 4;
 const WHOLE_SNAPSHOT: u8 = 7;
+const OWN_STREAM: &[u8; 16] = b"the own stream..";
 
 type Used = Result<(), Box<dyn std::error::Error>>;
 
@@ -31,7 +35,12 @@ fn open_and_use(input: &[u8]) -> Used {
     let world = SimulatedWorld::new(1);
     let engine = world.open_as(small_engine).expect("the engine opens");
     let partition = world.partition(&engine);
-    let entry = [&b"PSTATE"[..], &[purpose, WHOLE_SNAPSHOT], &[0; 8], body].concat();
+    // The seeds name the stream of this partition, whose id is random, by a placeholder.
+    let mut body = body.to_vec();
+    while let Some(at) = body.windows(OWN_STREAM.len()).position(|it| it == OWN_STREAM) {
+        body[at..][..OWN_STREAM.len()].copy_from_slice(&partition.id().stream.0.to_be_bytes());
+    }
+    let entry = [&b"PSTATE"[..], &[purpose, WHOLE_SNAPSHOT], &[0; 8], &body].concat();
     world.run(async {
         if purpose == QUEUE {
             partition.append(batch(&vec!["job".into(); 40]), AppendOptions::default()).await?;
@@ -40,6 +49,7 @@ fn open_and_use(input: &[u8]) -> Used {
         match purpose {
             QUEUE => use_queue(partition, world.runtime()).await,
             GROUPS => use_groups(partition).await,
+            TRANSACTIONS => use_transactions(&engine, partition, world.runtime()).await,
             _ => use_keyed(partition).await,
         }
     })
@@ -65,10 +75,27 @@ async fn use_queue(partition: Partition, runtime: &impl Runtime) -> Used {
 async fn use_groups(partition: Partition) -> Used {
     let groups = Groups::open(partition).await?;
     groups.positions(None, None, 100).await?;
+    groups.end_transaction(TransactionId::new(7, 1), Decision::Commit).await?;
+    // A join would wait for the positions of any other transaction.
+    if !groups.pending("g").await?.is_empty() {
+        groups.delete("g").await?;
+    }
     let joined = groups.join("g", vec![0, 1]).await?;
     groups.commit("g", joined.generation, vec![(0, Offset(1))]).await?;
     groups.store("g", vec![(1, None)]).await?;
     Ok(groups.delete("g").await?)
+}
+
+async fn use_transactions(engine: &Engine, log: Partition, runtime: &impl Runtime) -> Used {
+    engine.open_partition(&name("s/1")).await?;
+    let transactions = Transactions::open(engine, log, []).await?;
+    transactions.list().await?;
+    let mut producer = transactions.producer("p").await?;
+    let mut transaction = producer.begin();
+    transaction.append(&engine.open_partition(&name("s/2")).await?, batch(&["new".into()])).await?;
+    // The coordinator looks for overdue transactions meanwhile.
+    runtime.sleep(Duration::from_millis(300)).await;
+    Ok(transaction.commit().await?)
 }
 
 async fn use_keyed(partition: Partition) -> Used {
@@ -93,7 +120,19 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         pair(b"r\0\0\0\0\0\0\0\x02", &[3, 1, 0, 0], b"\x03\0\0\0\x01"),
     ];
     let groups = [vec![GROUPS], pair(b"n", &[2], b""), pair(b"pg\0\0\0\0\0", &[2, 9], b"note")];
-    vec![queue.concat(), groups.concat(), [vec![KEYED], pair(b"key", &[], b"old")].concat()]
+    let key = [&b"t"[..], OWN_STREAM, &7_u64.to_be_bytes(), b"\0\0\0\x01pg\0\0\0\0\0"].concat();
+    let pending = [groups.concat(), pair(&key, &[2, 12], b"")];
+    // The producer 7 has an open transaction in the partition `s/1`.
+    let record = [&b"\0\0"[..], &7_u64.to_le_bytes(), b"\x01\0\0\0\x01", &[0; 27]].concat();
+    let key = [&b"p"[..], &7_u64.to_be_bytes(), &[0], OWN_STREAM, &[0; 4]].concat();
+    let transactions = [
+        vec![TRANSACTIONS],
+        pair(b"ip", &[7], &record),
+        pair(&key, &[], b"\x01s\x02"),
+        pair(b"up", &[], b""),
+    ];
+    let keyed = [vec![KEYED], pair(b"key", &[], b"old")];
+    vec![queue.concat(), groups.concat(), pending.concat(), transactions.concat(), keyed.concat()]
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 pub(crate) mod edits;
 pub(crate) mod samples;
 mod structures;
+pub(crate) mod transactions;
 
 use std::path::Path;
 use std::time::Duration;

@@ -93,6 +93,10 @@ fn build(workload: Workload, is_killed: bool) -> Vec<SampleFile> {
     } else {
         world.close(engine)
     }
+    files_of(&world)
+}
+
+pub(super) fn files_of(world: &SimulatedWorld) -> Vec<SampleFile> {
     let read = |path: PathBuf| {
         let bytes = world.read_file(&path);
         SampleFile { path, structures: Structure::find_all(&bytes), bytes }
