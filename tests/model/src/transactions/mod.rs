@@ -1,4 +1,4 @@
-//! A model of a protocol for transactions, which the engine does not implement yet.
+//! A model of the protocol for transactions (`docs/PROTOCOL.md`, "Transactions").
 //!
 //! One transactional id runs transactions with rising numbers. Its coordinator is durable and
 //! linearizable, so a successor only repeats messages. A new producer or a timeout aborts the open
@@ -17,7 +17,8 @@
 //! 7. An end batch is removed only after every replica has cleaned the batches before it.
 //!
 //! Any message that was ever sent may arrive at any time, repeatedly or never. The model omits
-//! positions, repairs and unclean elections.
+//! positions, repairs, abort lists and unclean elections. Its owners store each ticket, whereas the
+//! engine's remember the recent ends and refuse the batches that those ends have overtaken.
 
 mod partition;
 mod replica;
