@@ -105,8 +105,13 @@ impl StoredLog {
             let answer = read_in_background(&self.store, reader, read).await?;
             let Some(first) = answer.batches.first() else { break };
             let SegmentCursor { position, offset } = read.cursor;
-            if read.from == offset {
+            if read.from == offset && index.entries().last().is_none_or(|it| it.position < position)
+            {
                 index.note(IndexEntry { offset, position, time: first.append_time() });
+            }
+            // Fields that contradict each other despite their checksums can stall the scan.
+            if answer.cursor.position <= position && answer.next_offset <= read.from {
+                break;
             }
             // The next chunk also starts at a group, unless this group is larger than a chunk.
             read.from = if answer.cursor.position > position {
