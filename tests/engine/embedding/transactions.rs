@@ -1,4 +1,5 @@
 //! The transactions of a standalone engine: commit, abort, fencing and timeouts.
+#![expect(clippy::unwrap_used, reason = "the scenarios are tests, which a macro calls")]
 
 /// Runs each scenario on a real disk and on a simulated one.
 macro_rules! on_both_disks {
@@ -106,7 +107,7 @@ async fn values(partition: &Partition) -> Vec<String> {
     let mut records = partition.reader(partition.watermarks().log_start).into_records();
     let mut values = Vec::new();
     while let Some(record) = records.next().await {
-        values.push(String::from_utf8_lossy(&record.expect("it is readable").value()).into_owned());
+        values.push(String::from_utf8_lossy(record.expect("it is readable").value()).into_owned());
     }
     values
 }

@@ -98,7 +98,7 @@ async fn read(replica: &Partition) -> Result<(Vec<(Offset, String)>, Offset), Re
     let mut records = replica.reader(replica.watermarks().log_start).into_records();
     let mut found = Vec::new();
     while let Some(record) = records.next().await.transpose()? {
-        found.push((record.offset(), String::from_utf8_lossy(&record.value()).into_owned()));
+        found.push((record.offset(), String::from_utf8_lossy(record.value()).into_owned()));
     }
     Ok((found, records.next_offset()))
 }
