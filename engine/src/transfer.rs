@@ -84,8 +84,8 @@ impl Truncations {
     }
 }
 
-/// Returns whether a queue, groups or keyed state is open on the partition. Such a log is valid only
-/// up to a recent end, because its writer trims it up to its last snapshot.
+/// Returns whether a queue, groups or keyed state is open on the partition. Such a log is valid
+/// only up to a recent end, because its writer trims it up to its last snapshot.
 pub fn has_open_state(partition: &Partition) -> bool {
     partition.has_open_state()
 }

@@ -412,7 +412,8 @@ impl Partition {
     ///
     /// # Errors
     ///
-    /// As for [`ticket`](Self::ticket) and [`append`](Self::append), but backpressure makes it wait.
+    /// As for [`ticket`](Self::ticket) and [`append`](Self::append), but backpressure makes it
+    /// wait.
     pub async fn end_transaction(
         &self,
         id: TransactionId,

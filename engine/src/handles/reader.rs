@@ -165,8 +165,8 @@ impl Reader {
         self
     }
 
-    /// Makes the reader fail with [`ReadError::TombstonesPurged`] if it may have missed a tombstone.
-    /// Use it to build a table from a [compacted](crate::compaction) log.
+    /// Makes the reader fail with [`ReadError::TombstonesPurged`] if it may have missed a
+    /// tombstone. Use it to build a table from a [compacted](crate::compaction) log.
     ///
     /// A reader that starts above the log's start counts as having read the records below.
     #[must_use]

@@ -14,9 +14,9 @@ use crate::shard::{Query, Request};
 /// Lets a writer append to one partition within a transaction, and keeps its late batches out.
 /// Only a broker with a coordinator of its own needs it.
 ///
-/// The writer takes a [ticket](Partition::ticket) *first*, and then has the coordinator confirm that
-/// the transaction is undecided and includes the partition. From then on, each batch either precedes
-/// the transaction's [end](Partition::end_transaction), or fails with
+/// The writer takes a [ticket](Partition::ticket) *first*, and then has the coordinator confirm
+/// that the transaction is undecided and includes the partition. From then on, each batch either
+/// precedes the transaction's [end](Partition::end_transaction), or fails with
 /// [`TransactionEnded`](AppendError::TransactionEnded) or [`Fenced`](AppendError::Fenced).
 #[derive(Clone, Debug)]
 pub struct Ticket {

@@ -300,8 +300,8 @@ impl PartitionLog {
         }
     }
 
-    /// Runs a change such as a truncation in the background, and blocks the backlog of `epoch` until
-    /// it ends. A later epoch is not affected.
+    /// Runs a change such as a truncation in the background, and blocks the backlog of `epoch`
+    /// until it ends. A later epoch is not affected.
     fn change_in_background(
         self: &Rc<Self>,
         epoch: Epoch,

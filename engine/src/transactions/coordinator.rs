@@ -82,7 +82,8 @@ impl Coordinator {
         Ok(coordinator)
     }
 
-    /// Fences the id's previous producer, and ends its transaction. See `Record::restart` for `own`.
+    /// Fences the id's previous producer, and ends its transaction. See `Record::restart` for
+    /// `own`.
     pub async fn start_producer(
         &self,
         requester: Requester,

@@ -1,8 +1,8 @@
 //! The participants of a transaction, as its coordinator stores and reaches them.
 //!
 //! One key stands for up to 4,096 partitions of a stream: `p`, the producer id (8), 1 for positions
-//! or else 0, the stream's id (16), and the first index of the range (4). Its value is the length of
-//! the stream's name (1), the name, and one bit for each partition.
+//! or else 0, the stream's id (16), and the first index of the range (4). Its value is the length
+//! of the stream's name (1), the name, and one bit for each partition.
 
 use std::collections::BTreeMap;
 use std::error::Error;

@@ -141,8 +141,8 @@ impl Transaction<'_> {
     ///
     /// # Errors
     ///
-    /// As for [`append`](Self::append). [`GroupError::Fenced`] means that another consumer has taken
-    /// over.
+    /// As for [`append`](Self::append). [`GroupError::Fenced`] means that another consumer has
+    /// taken over.
     pub async fn store(
         &mut self,
         groups: &Groups,

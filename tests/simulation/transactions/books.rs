@@ -1,5 +1,5 @@
-//! The model: every transaction that was attempted, and what its writer and the readers have learned
-//! about it. Two facts that contradict each other fail the run. No I/O.
+//! The model: every transaction that was attempted, and what its writer and the readers have
+//! learned about it. Two facts that contradict each other fail the run. No I/O.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
