@@ -59,6 +59,7 @@ def topic(broker: Cluster, name: str) -> str:
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Starts the longest tests first, so that the other tests run beside them."""
     longest = (
+        "test_exactly_once.py",
         "test_failover.py",
         "test_streams.py",
         "test_connect.py",

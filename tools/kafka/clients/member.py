@@ -16,6 +16,7 @@ class Member:
     ) -> None:
         self.bootstrap = bootstrap
         self.topic = self.group = name
+        self.reads_committed = False
         self.records: list[Record] = []
         self.assignments: list[set[int]] = [set()]
         self.stopping = threading.Event()
@@ -42,6 +43,11 @@ class Member:
     @property
     def partitions(self) -> set[int]:
         return self.assignments[-1]
+
+    @property
+    def isolation(self) -> str:
+        """Returns the level for a client that reads uncommitted records by default."""
+        return "read_committed" if self.reads_committed else "read_uncommitted"
 
     def note_assignment(self, partitions: Iterable[int]) -> None:
         if (assignment := set(partitions)) != self.partitions:

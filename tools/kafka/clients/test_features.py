@@ -4,7 +4,7 @@ import time
 from types import ModuleType
 
 import pytest
-from confluent_kafka import KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka import Producer, TopicPartition
 
 from cluster import Cluster
 from drivers import confluent, kcat
@@ -79,12 +79,3 @@ def test_static_member_restarts_without_a_rebalance(broker: Cluster, topic: str)
         with static("restarts") as second:
             wait_until_shared(first, second)
             assert first.assignments == before
-
-
-def test_transactions_are_refused_without_a_timeout(broker: Cluster, name: str) -> None:
-    producer = Producer({"bootstrap.servers": broker.bootstrap, "transactional.id": name})
-
-    with pytest.raises(KafkaException) as refusal:
-        producer.init_transactions(DEADLINE_S)
-
-    assert refusal.value.args[0].code() == KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED

@@ -87,3 +87,24 @@ def test_reassignment_election_and_quorum(cluster: Cluster, tmp_path: Path) -> N
     status = run(cluster, "MetadataQuorumCommand describe --status")
     assert re.findall(r"(V\d)://", status) == ["V1", "V2", "V3"]
     assert run(cluster, "MetadataQuorumCommand describe --replication").count("Follower") == 2
+
+
+def test_transactions(broker: Cluster, topic: str) -> None:
+    tool, partition = "TransactionsCommand", f"--topic {topic} --partition 1"
+    producer = confluent.open_transactional(
+        broker.bootstrap, topic, {"transaction.timeout.ms": 600_000}
+    )
+    confluent.begin(producer, topic, numbered(range(2), [1]))
+
+    listed = re.search(rf"{topic} 1 (\d+) Ongoing", run(broker, f"{tool} list"))
+    assert listed
+    described = run(broker, f"{tool} describe --transactional-id {topic}")
+    assert re.search(rf"{listed[1]} 0 Ongoing 600000 \d+ \d+ {topic}-1$", described)
+    producers = run(broker, f"{tool} describe-producers {partition}")
+    assert re.search(rf"{listed[1]} 0 -1 -1 \d+ 0$", producers)
+    # With this limit, the tool asks the coordinator about every open transaction.
+    hanging = run(broker, f"{tool} find-hanging {partition} --max-transaction-timeout 0")
+    assert hanging.endswith("Duration(min)")
+
+    run(broker, f"{tool} forceTerminateTransaction --transactionalId {topic}")
+    assert listed[1] not in run(broker, f"{tool} describe-producers {partition}")

@@ -6,11 +6,13 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
+import java.util.Map;
 import java.util.Properties;
 import java.util.concurrent.locks.LockSupport;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.LogTruncationException;
+import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
@@ -18,8 +20,8 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
 /**
- * The Java side of the tests: {@code Commands COMMAND BOOTSTRAP TOPIC [GROUP PROTOCOL]}. A record
- * is the JSON array [partition, offset, key, value, headers].
+ * The Java side of the tests: {@code Commands COMMAND BOOTSTRAP TOPIC [ARGUMENT]...}. A record is
+ * the JSON array [partition, offset, key, value, headers].
  */
 final class Commands {
   private static final ObjectMapper JSON = new ObjectMapper();
@@ -39,7 +41,10 @@ final class Commands {
       switch (arguments[0]) {
         case "produce" -> produce(arguments[2]);
         case "count" -> count(arguments[2]);
-        case "consume" -> consume(arguments[2], arguments[3], arguments[4]);
+        case "transact" -> transact(arguments[2]);
+        case "commit" ->
+            commit(arguments[2], Integer.parseInt(arguments[3]), Integer.parseInt(arguments[4]));
+        case "consume" -> consume(arguments[2], arguments[3], arguments[4], arguments[5]);
         case "follow" -> follow(arguments[2]);
         default -> throw new IllegalArgumentException(arguments[0]);
       }
@@ -63,15 +68,60 @@ final class Commands {
     System.out.println(kind + " " + JSON.writeValueAsString(content));
   }
 
+  private static ProducerRecord<String, String> recordOf(String topic, JsonNode row) {
+    var record = new ProducerRecord<>(
+        topic, row.get(0).asInt(), row.get(2).textValue(), row.get(3).textValue());
+    for (JsonNode pair : row.get(4)) {
+      record.headers().add(pair.get(0).asText(), pair.get(1).asText().getBytes(UTF_8));
+    }
+    return record;
+  }
+
   private static void produce(String topic) throws Exception {
     try (var producer = producer()) {
       for (JsonNode row : JSON.readTree(System.in)) {
-        var record = new ProducerRecord<>(
-            topic, row.get(0).asInt(), row.get(2).textValue(), row.get(3).textValue());
-        for (JsonNode pair : row.get(4)) {
-          record.headers().add(pair.get(0).asText(), pair.get(1).asText().getBytes(UTF_8));
-        }
+        producer.send(recordOf(topic, row)).get();
+      }
+    }
+  }
+
+  private static void transact(String topic) throws Exception {
+    SETTINGS.put("transactional.id", topic);
+    SETTINGS.put("group.id", topic + "-progress");
+    try (var producer = producer(); var consumer = consumer("none")) {
+      producer.initTransactions();
+      for (JsonNode row : JSON.readTree(System.in)) {
+        var record = recordOf(topic, row);
+        producer.beginTransaction();
         producer.send(record).get();
+        var partition = new TopicPartition(topic, record.partition());
+        var offsets = Map.of(partition, new OffsetAndMetadata(row.get(1).asLong()));
+        producer.sendOffsetsToTransaction(offsets, consumer.groupMetadata());
+        if ("abort".equals(record.key())) {
+          producer.abortTransaction();
+        } else {
+          producer.commitTransaction();
+        }
+      }
+    }
+  }
+
+  /** Commits transactions. Each sends its number to every partition. */
+  private static void commit(String topic, int transactions, int partitions) {
+    SETTINGS.put("transactional.id", topic);
+    // A wide transaction takes minutes, and a buffer for each partition.
+    for (String limit : List.of("transaction.timeout.ms", "delivery.timeout.ms", "max.block.ms")) {
+      SETTINGS.put(limit, 1_800_000);
+    }
+    SETTINGS.put("batch.size", 128);
+    try (var producer = producer()) {
+      producer.initTransactions();
+      for (int number = 0; number < transactions; number++) {
+        producer.beginTransaction();
+        for (int index = 0; index < partitions; index++) {
+          producer.send(new ProducerRecord<>(topic, index, null, Integer.toString(number)));
+        }
+        producer.commitTransaction();
       }
     }
   }
@@ -88,7 +138,9 @@ final class Commands {
     }
   }
 
-  private static void consume(String topic, String group, String protocol) throws Exception {
+  private static void consume(String topic, String group, String protocol, String isolation)
+      throws Exception {
+    SETTINGS.put("isolation.level", isolation);
     SETTINGS.put("group.id", group);
     SETTINGS.put("group.protocol", protocol);
     try (var consumer = consumer("earliest")) {

@@ -7,7 +7,8 @@ import org.apache.kafka.streams.kstream.Materialized;
 
 /**
  * Counts the words of a topic with Kafka Streams: {@code WordCount BOOTSTRAP TOPIC [KEY=VALUE]...}.
- * It prints each new count as a record.
+ * It prints each new count as a record, and writes it to the topic {@code output.topic} if that is
+ * set.
  */
 final class WordCount {
   public static void main(String[] arguments) {
@@ -20,12 +21,17 @@ final class WordCount {
       settings.put(setting.split("=", 2)[0], setting.split("=", 2)[1]);
     }
     var builder = new StreamsBuilder();
-    builder.<String, String>stream(arguments[1])
+    var counts = builder.<String, String>stream(arguments[1])
         .flatMapValues(line -> List.of(line.split(" ")))
         .groupBy((key, word) -> word)
         .count(Materialized.as("counts"))
         .toStream()
-        .foreach((word, n) -> System.out.println("record [0,0,\"%s\",\"%d\",[]]".formatted(word, n)));
+        .mapValues(count -> count.toString());
+    var format = "record [0,0,\"%s\",\"%s\",[]]";
+    counts.foreach((word, count) -> System.out.println(format.formatted(word, count)));
+    if (settings.remove("output.topic") instanceof String output) {
+      counts.to(output);
+    }
     var streams = new KafkaStreams(builder.build(), settings);
     Runtime.getRuntime().addShutdownHook(new Thread(() -> {
       streams.close();

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
+from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
 from aiokafka.admin import AIOKafkaAdminClient
 
 from member import Member
@@ -19,6 +19,24 @@ def produce(bootstrap: str, topic: str, records: list[Record]) -> None:
     asyncio.run(run())
 
 
+def transact(bootstrap: str, topic: str, records: list[Record]) -> None:
+    async def run() -> None:
+        async with AIOKafkaProducer(
+            bootstrap_servers=bootstrap, transactional_id=topic
+        ) as producer:
+            for record in records:
+                await producer.begin_transaction()
+                await producer.send_and_wait(topic, **record.encode())
+                offsets = {TopicPartition(topic, record.partition): record.offset}
+                await producer.send_offsets_to_transaction(offsets, f"{topic}-progress")
+                if record.key == "abort":
+                    await producer.abort_transaction()
+                else:
+                    await producer.commit_transaction()
+
+    asyncio.run(run())
+
+
 def consume(member: Member) -> None:
     async def run() -> None:
         async with AIOKafkaConsumer(
@@ -26,6 +44,7 @@ def consume(member: Member) -> None:
             bootstrap_servers=member.bootstrap,
             group_id=member.group,
             auto_offset_reset="earliest",
+            isolation_level=member.isolation,
         ) as consumer:
             while not member.stopping.is_set():
                 for batch in (await consumer.getmany(timeout_ms=200)).values():

@@ -6,6 +6,7 @@ from confluent_kafka import (
     OFFSET_BEGINNING,
     Consumer,
     ConsumerGroupTopicPartitions,
+    KafkaError,
     Producer,
     TopicPartition,
 )
@@ -30,6 +31,36 @@ def produce(bootstrap: str, topic: str, records: list[Record], settings: Setting
     assert errors == [None] * len(records), errors
 
 
+def open_transactional(bootstrap: str, name: str, settings: Settings = None) -> Producer:
+    producer = Producer(
+        {"bootstrap.servers": bootstrap, "transactional.id": name} | (settings or {})
+    )
+    producer.init_transactions(DEADLINE_S)
+    return producer
+
+
+def begin(producer: Producer, topic: str, records: list[Record]) -> None:
+    """Begins a transaction, and returns once the broker has answered for these records."""
+    producer.begin_transaction()
+    for record in records:
+        producer.produce(topic, **record.encode())
+    assert producer.flush(DEADLINE_S) == 0
+
+
+def transact(bootstrap: str, topic: str, records: list[Record]) -> None:
+    producer = open_transactional(bootstrap, topic)
+    with open_consumer(bootstrap, f"{topic}-progress") as consumer:
+        group = consumer.consumer_group_metadata()
+    for record in records:
+        begin(producer, topic, [record])
+        offsets = [TopicPartition(topic, record.partition, record.offset)]
+        producer.send_offsets_to_transaction(offsets, group, DEADLINE_S)
+        if record.key == "abort":
+            producer.abort_transaction(DEADLINE_S)
+        else:
+            producer.commit_transaction(DEADLINE_S)
+
+
 def consume(member: Member, settings: Settings = None) -> None:
     def add(_: Consumer, changed: list[TopicPartition]) -> None:
         member.note_assignment(member.partitions | {each.partition for each in changed})
@@ -42,6 +73,14 @@ def consume(member: Member, settings: Settings = None) -> None:
         while not member.stopping.is_set():
             if (message := consumer.poll(0.05)) is not None:
                 member.records.append(decode(message))
+
+
+def follow(member: Member) -> None:
+    """Reads the first partition from its start, without a group."""
+    with open_consumer(member.bootstrap, "unused", {"enable.auto.commit": False}) as consumer:
+        consumer.assign([TopicPartition(member.topic, 0, OFFSET_BEGINNING)])
+        while not member.stopping.is_set():
+            member.records += map(decode, consumer.consume(10_000, 0.05))
 
 
 def open_consumer(bootstrap: str, group: str, settings: Settings = None) -> Consumer:
@@ -69,6 +108,26 @@ def read_log(bootstrap: str, topic: str, partitions: int = 1) -> list[Record]:
         ends = [consumer.get_watermark_offsets(each, DEADLINE_S)[1] for each in assigned]
         consumer.assign(assigned)
         wait_until(f"{topic} is read to its end", has_read_all)
+    return sorted(records, key=lambda record: record.partition)
+
+
+def read_committed(bootstrap: str, topic: str, partitions: int = 1) -> list[Record]:
+    """Like `read_log`, but it stops at the first open transaction, or after a transaction's end."""
+    records: list[Record] = []
+    unfinished = set(range(partitions))
+
+    def has_read_all() -> bool:
+        for message in consumer.consume(10_000, 0.05):
+            if (error := message.error()) and error.code() == KafkaError._PARTITION_EOF:
+                unfinished.discard(message.partition())
+            else:
+                records.append(decode(message))
+        return not unfinished
+
+    settings = {"enable.auto.commit": False, "check.crcs": True, "enable.partition.eof": True}
+    with open_consumer(bootstrap, "unused", settings) as consumer:
+        consumer.assign([TopicPartition(topic, index, OFFSET_BEGINNING) for index in unfinished])
+        wait_until(f"{topic} is read to its end", has_read_all, 4 * DEADLINE_S)
     return sorted(records, key=lambda record: record.partition)
 
 

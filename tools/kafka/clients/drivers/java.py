@@ -19,11 +19,14 @@ def produce(bootstrap: str, topic: str, records: list[Record]) -> None:
     program.run([*PROGRAM, "produce", bootstrap, topic], json.dumps(records))
 
 
+def transact(bootstrap: str, topic: str, records: list[Record]) -> None:
+    program.run([*PROGRAM, "transact", bootstrap, topic], json.dumps(records))
+
+
 def consume(member: Member, settings: dict[str, str] | None = None) -> None:
     protocol = settings["group.protocol"] if settings else "classic"
-    program.follow_json(
-        [*PROGRAM, "consume", member.bootstrap, member.topic, member.group, protocol], member
-    )
+    command = [*PROGRAM, "consume", member.bootstrap, member.topic, member.group]
+    program.follow_json([*command, protocol, member.isolation], member)
 
 
 def count(member: Member) -> None:

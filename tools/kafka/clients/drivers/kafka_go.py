@@ -14,6 +14,5 @@ def produce(bootstrap: str, topic: str, records: list[Record]) -> None:
 
 
 def consume(member: Member) -> None:
-    program.follow_json(
-        [*PROGRAM, "consume", member.bootstrap, member.topic, member.group, "classic"], member
-    )
+    command = [*PROGRAM, "consume", member.bootstrap, member.topic, member.group]
+    program.follow_json([*command, "classic", member.isolation], member)

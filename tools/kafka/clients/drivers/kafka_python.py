@@ -2,7 +2,7 @@
 
 from contextlib import closing
 
-from kafka import KafkaConsumer, KafkaProducer
+from kafka import KafkaConsumer, KafkaProducer, OffsetAndMetadata, TopicPartition
 
 from member import Member
 from records import Record
@@ -15,12 +15,28 @@ def produce(bootstrap: str, topic: str, records: list[Record]) -> None:
             delivery.get(DEADLINE_S)
 
 
+def transact(bootstrap: str, topic: str, records: list[Record]) -> None:
+    with closing(KafkaProducer(bootstrap_servers=bootstrap, transactional_id=topic)) as producer:
+        producer.init_transactions()
+        for record in records:
+            producer.begin_transaction()
+            producer.send(topic, **record.encode()).get(DEADLINE_S)
+            stored = OffsetAndMetadata(record.offset, "", -1)
+            offsets = {TopicPartition(topic, record.partition): stored}
+            producer.send_offsets_to_transaction(offsets, f"{topic}-progress")
+            if record.key == "abort":
+                producer.abort_transaction()
+            else:
+                producer.commit_transaction()
+
+
 def consume(member: Member) -> None:
     consumer = KafkaConsumer(
         member.topic,
         bootstrap_servers=member.bootstrap,
         group_id=member.group,
         auto_offset_reset="earliest",
+        isolation_level=member.isolation,
     )
     with closing(consumer):
         while not member.stopping.is_set():

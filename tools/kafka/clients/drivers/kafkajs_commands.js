@@ -1,6 +1,6 @@
 // The kafkajs side of the tests: `node kafkajs_commands.js COMMAND BOOTSTRAP TOPIC [GROUP]`.
 // A record is the JSON array [partition, offset, key, value, headers].
-const { deepEqual, ok } = require('node:assert/strict')
+const { deepEqual, ok, rejects } = require('node:assert/strict')
 const { readFileSync } = require('node:fs')
 const { ConfigResourceTypes, Kafka } = require('kafkajs')
 
@@ -15,6 +15,40 @@ async function produce() {
   await producer.connect()
   await producer.send({ topic, messages })
   await producer.disconnect()
+}
+
+async function openTransactional() {
+  const producer = kafka.producer({ transactionalId: topic, maxInFlightRequests: 1 })
+  await producer.connect()
+  return producer
+}
+
+async function transact() {
+  const producer = await openTransactional()
+  for (const [partition, offset, key, value] of JSON.parse(readFileSync(0, 'utf8'))) {
+    const transaction = await producer.transaction()
+    await transaction.send({ topic, messages: [{ partition, key, value }] })
+    const topics = [{ topic, partitions: [{ partition, offset: String(offset) }] }]
+    await transaction.sendOffsets({ consumerGroupId: `${topic}-progress`, topics })
+    await (key === 'abort' ? transaction.abort() : transaction.commit())
+  }
+  await producer.disconnect()
+}
+
+// A successor commits one record, after a zombie has written those on the standard input.
+async function fence() {
+  const send = (transaction, value) => transaction.send({ topic, messages: [{ value }] })
+  const zombie = await openTransactional()
+  const stale = await zombie.transaction()
+  for (const [, , , value] of JSON.parse(readFileSync(0, 'utf8'))) await send(stale, value)
+
+  const successor = await openTransactional()
+  const current = await successor.transaction()
+  await rejects(send(stale, 'late'), { type: 'INVALID_PRODUCER_EPOCH' })
+  await rejects(stale.commit(), { type: 'INVALID_PRODUCER_EPOCH' })
+  await send(current, 'successor')
+  await current.commit()
+  await Promise.all([zombie.disconnect(), successor.disconnect()])
 }
 
 async function consume() {
@@ -85,6 +119,8 @@ async function withAdmin(steps) {
 
 const commands = {
   produce,
+  transact,
+  fence,
   consume,
   'administer-topic': () => withAdmin(administerTopic),
   'administer-group': () => withAdmin(administerGroup),

@@ -13,7 +13,10 @@ def produce(bootstrap: str, topic: str, records: list[Record]) -> None:
     program.run([*PROGRAM, "produce", bootstrap, topic], json.dumps(records))
 
 
+def transact(bootstrap: str, topic: str, records: list[Record]) -> None:
+    program.run([*PROGRAM, "transact", bootstrap, topic], json.dumps(records))
+
+
 def consume(member: Member) -> None:
-    program.follow_json(
-        [*PROGRAM, "consume", member.bootstrap, member.topic, member.group, "classic"], member
-    )
+    command = [*PROGRAM, "consume", member.bootstrap, member.topic, member.group]
+    program.follow_json([*command, "classic", member.isolation], member)

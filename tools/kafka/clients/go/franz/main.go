@@ -51,6 +51,9 @@ func consume(running context.Context, brokers []string, topic, group, protocol s
 	if protocol == "consumer" {
 		options = append(options, kgo.ServerSideBalancer())
 	}
+	if driver.ReadsCommitted() {
+		options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	}
 	client := open(brokers, options...)
 	defer client.Close()
 	for {

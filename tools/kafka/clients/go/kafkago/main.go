@@ -52,9 +52,13 @@ func noteAssignment(format string, arguments ...any) {
 }
 
 func consume(running context.Context, brokers []string, topic, group, _ string) {
-	reader := kafka.NewReader(kafka.ReaderConfig{
+	config := kafka.ReaderConfig{
 		Brokers: brokers, Topic: topic, GroupID: group, Logger: kafka.LoggerFunc(noteAssignment),
-	})
+	}
+	if driver.ReadsCommitted() {
+		config.IsolationLevel = kafka.ReadCommitted
+	}
+	reader := kafka.NewReader(config)
 	for running.Err() == nil {
 		// ReadMessage takes the same two steps, but drops the record if the commit fails.
 		m, err := reader.FetchMessage(running)

@@ -22,6 +22,12 @@ func produce(brokers []string, topic string, records []driver.Record) {
 	config := sarama.NewConfig()
 	config.Producer.Return.Successes = true
 	config.Producer.Partitioner = sarama.NewManualPartitioner
+	if driver.Transacts() {
+		config.Producer.Transaction.ID = topic
+		config.Producer.Idempotent = true
+		config.Producer.RequiredAcks = sarama.WaitForAll
+		config.Net.MaxOpenRequests = 1
+	}
 	producer, err := sarama.NewSyncProducer(brokers, config)
 	driver.Check(err)
 	for _, r := range records {
@@ -32,10 +38,29 @@ func produce(brokers []string, topic string, records []driver.Record) {
 			header := sarama.RecordHeader{Key: []byte(h.Name), Value: h.Value}
 			message.Headers = append(message.Headers, header)
 		}
+		if driver.Transacts() {
+			transact(producer, message, r)
+			continue
+		}
 		_, _, err := producer.SendMessage(message)
 		driver.Check(err)
 	}
 	driver.Check(producer.Close())
+}
+
+func transact(producer sarama.SyncProducer, message *sarama.ProducerMessage, r driver.Record) {
+	driver.Check(producer.BeginTxn())
+	_, _, err := producer.SendMessage(message)
+	driver.Check(err)
+	offsets := map[string][]*sarama.PartitionOffsetMetadata{
+		message.Topic: {{Partition: r.Partition, Offset: r.Offset}},
+	}
+	driver.Check(producer.AddOffsetsToTxn(offsets, message.Topic+"-progress"))
+	if string(r.Key) == "abort" {
+		driver.Check(producer.AbortTxn())
+	} else {
+		driver.Check(producer.CommitTxn())
+	}
 }
 
 type handler struct{ topic string }
@@ -65,6 +90,9 @@ func (handler) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.Co
 func consume(running context.Context, brokers []string, topic, group, _ string) {
 	config := sarama.NewConfig()
 	config.Consumer.Offsets.Initial = sarama.OffsetOldest
+	if driver.ReadsCommitted() {
+		config.Consumer.IsolationLevel = sarama.ReadCommitted
+	}
 	consumer, err := sarama.NewConsumerGroup(brokers, group, config)
 	driver.Check(err)
 	// The application starts each session, also after an error.

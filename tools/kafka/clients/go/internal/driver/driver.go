@@ -1,5 +1,5 @@
 // Package driver has what the programs for the Go clients share. Each program takes
-// `produce|consume BOOTSTRAP TOPIC [GROUP PROTOCOL]`.
+// `COMMAND BOOTSTRAP TOPIC [GROUP PROTOCOL ISOLATION]`.
 package driver
 
 import (
@@ -40,13 +40,23 @@ func Run(
 	consume func(running context.Context, brokers []string, topic, group, protocol string),
 ) {
 	brokers, topic := strings.Split(os.Args[2], ","), os.Args[3]
-	if os.Args[1] == "produce" {
+	if os.Args[1] != "consume" {
 		produce(brokers, topic, readRecords())
 		return
 	}
 	running, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
 	consume(running, brokers, topic, os.Args[4], os.Args[5])
+}
+
+// Transacts returns whether each record is to be produced in a transaction of its own.
+func Transacts() bool {
+	return os.Args[1] == "transact"
+}
+
+// ReadsCommitted returns whether the consumer is to skip open and aborted transactions.
+func ReadsCommitted() bool {
+	return os.Args[6] == "read_committed"
 }
 
 func bytesOf(text any) []byte {
@@ -70,6 +80,7 @@ func readRecords() []Record {
 	for _, row := range rows {
 		record := Record{Key: bytesOf(row[2]), Value: bytesOf(row[3])}
 		record.Partition = int32(row[0].(float64))
+		record.Offset = int64(row[1].(float64))
 		for _, pair := range row[4].([]any) {
 			name, value := pair.([]any)[0].(string), bytesOf(pair.([]any)[1])
 			record.Headers = append(record.Headers, Header{name, value})
