@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use palisade_engine::keyed::StateError;
-use palisade_engine::transactions::coordinator::Coordinator;
-use palisade_engine::transactions::{Decision, Phase, Session, TransactionError};
+use palisade_engine::transactions::coordinator::{Coordinator, Joining, Requester};
+use palisade_engine::transactions::{Decision, Participant, Phase, Session, TransactionError};
 use palisade_sidecar::agent::TRANSACTION_PARTITIONS;
 use palisade_sidecar::client::{DataError, TransactionCalls};
 use palisade_sidecar::types::TRANSACTIONS_STREAM;
@@ -75,6 +75,28 @@ pub(crate) async fn coordinate<T, F: Future<Output = Result<T, TransactionError>
     work: impl FnOnce(Coordinator) -> F,
 ) -> Result<T, ErrorCode> {
     in_partition(cluster, TransactionCalls::partition_of(name), work).await
+}
+
+/// Begins or extends the transaction of a client from before KIP-890.
+pub(crate) async fn join(
+    cluster: &Cluster,
+    requester: Requester,
+    session: Session,
+    participants: Vec<Participant>,
+) -> Result<(), ErrorCode> {
+    let name = &requester.name.clone();
+    let joining = coordinate(cluster, name, |coordinator| async move {
+        match coordinator.join(requester, session, participants, Joining::Begin).await {
+            // The producer of a forgotten id has no successor, and starts again after this code.
+            Err(TransactionError::Fenced)
+                if coordinator.describe(name.clone()).await?.is_none() =>
+            {
+                Ok(Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING))
+            }
+            joined => joined.map(|_| Ok(())),
+        }
+    });
+    joining.await?
 }
 
 /// Like [`coordinate`], for one partition of the coordinators' stream.

@@ -19,6 +19,7 @@ use crate::current::join;
 
 const INVALID_EPOCH: i16 = 47;
 const INVALID_STATE: i16 = 48;
+const UNKNOWN_ID: i16 = 49;
 const UNSTABLE: i16 = 88;
 const FENCED: i16 = 90;
 
@@ -250,9 +251,22 @@ fn partition_outside_the_transaction_and_bad_requests_are_refused() {
     assert_eq!(session.add(&mut client, &[0, 2]), [55, 3]);
     assert_eq!(session.add(&mut client, &[0]), [0]);
     assert_eq!(session.send(&mut client, 1, 0, 1), INVALID_STATE);
-    assert_eq!(Session { id: -1, ..session }.add(&mut client, &[0]), [49]);
+    assert_eq!(Session { id: -1, ..session }.add(&mut client, &[0]), [UNKNOWN_ID]);
     assert_eq!([0, 3_600_001].map(|timeout_ms| init(&mut client, timeout_ms, None)), [Err(50); 2]);
     assert_eq!(read(&mut client, 1, 0), (vec![], 0));
+}
+
+// A client starts again after this code, but stops for good if it is told that it is fenced.
+#[test]
+fn producer_of_a_forgotten_id_may_start_again() {
+    let (_broker, mut client) = start_broker();
+    let forgotten = Session { id: 7, epoch: 3, versions: BEFORE_KIP_890 };
+
+    assert_eq!(forgotten.add(&mut client, &[0]), [UNKNOWN_ID]);
+    let (id, epoch) = init(&mut client, 60_000, Some(forgotten)).unwrap();
+
+    Session { id, epoch, ..forgotten }.write(&mut client, 0, 0, 1);
+    assert_eq!(forgotten.add(&mut client, &[0]), [FENCED]);
 }
 
 #[test]

@@ -1,11 +1,10 @@
 //! AddOffsetsToTxn: a client from before KIP-890 is about to commit offsets. This only begins its
 //! transaction, because the offsets are stored beside their topics, which TxnOffsetCommit names.
 
-use palisade_engine::transactions::coordinator::Joining;
 use palisade_sidecar::security::Action;
 
 use crate::api::{Call, Handler};
-use crate::transactions::{coordinate, for_version, session_of};
+use crate::transactions::{for_version, join, session_of};
 use crate::wire::{ErrorCode, Failure, api, messages};
 
 const FENCED_SINCE: i16 = 2;
@@ -40,9 +39,7 @@ impl Handler for AddOffsetsToTxnRequest {
     async fn answer(&self, call: &Call<'_>) -> Result<AddOffsetsToTxnResponse, Failure> {
         let session = session_of(self.producer_id, self.producer_epoch)?;
         let requester = call.requester(&self.transactional_id);
-        let begun = coordinate(call.cluster, &self.transactional_id, |coordinator| async move {
-            coordinator.join(requester, session, Vec::new(), Joining::Begin).await
-        });
+        let begun = join(call.cluster, requester, session, Vec::new());
         begun.await.map_err(|code| for_version(code, call.header.version, FENCED_SINCE))?;
         Ok(AddOffsetsToTxnResponse::default())
     }

@@ -4,14 +4,13 @@
 use palisade_engine::PartitionId;
 use palisade_engine::id::{PartitionIndex, StreamId, StreamName};
 use palisade_engine::transactions::Participant;
-use palisade_engine::transactions::coordinator::Joining;
 use palisade_sidecar::RoutingTable;
 use palisade_sidecar::security::Action;
 
 use crate::api::{Call, Handler};
 use crate::cluster::{partition_of, topic};
 use crate::lists::each;
-use crate::transactions::{coordinate, for_version, session_of};
+use crate::transactions::{for_version, join, session_of};
 use crate::wire::{ErrorCode, Failure, api, messages};
 
 const FENCED_SINCE: i16 = 2;
@@ -69,9 +68,7 @@ impl Handler for AddPartitionsToTxnRequest {
         let name = &self.v3_and_below_transactional_id;
         let session = session_of(self.v3_and_below_producer_id, self.v3_and_below_producer_epoch)?;
         let requester = call.requester(name);
-        let joined = coordinate(call.cluster, name, |coordinator| async move {
-            coordinator.join(requester, session, participants, Joining::Begin).await
-        });
+        let joined = join(call.cluster, requester, session, participants);
         joined.await.map_err(|code| for_version(code, call.header.version, FENCED_SINCE))?;
         Ok(self.response(|_, _| ErrorCode::NONE))
     }
