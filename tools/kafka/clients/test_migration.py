@@ -85,6 +85,19 @@ def has_offsets(admin: AdminClient, group: str, offset: int) -> bool:
     return confluent.committed_offsets(admin, group) == dict.fromkeys(range(4), offset)
 
 
+def pay(bootstrap: str, topic: str) -> None:
+    confluent.create_topic(bootstrap, topic)
+    confluent.transact(bootstrap, topic, [Record(0, 0, key, "1") for key in ("abort", "commit")])
+
+
+def expect_only_committed_payment(bootstrap: str, topic: str) -> None:
+    wait_until(
+        "it is created", lambda: topic in confluent.open_admin(bootstrap).list_topics().topics
+    )
+    with Member(confluent.follow, bootstrap, topic) as member:
+        assert member.wait_for_records(1) == [Record(0, 0, "commit", "1")]
+
+
 @pytest.mark.timeout(600)
 def test_application_moves_in_and_out_again(cluster: Cluster, tmp_path: Path) -> None:
     palisade, file = cluster.bootstrap, tmp_path / "mm2.properties"
@@ -94,10 +107,12 @@ def test_application_moves_in_and_out_again(cluster: Cluster, tmp_path: Path) ->
         confluent.create_topic(kafka, "orders", 4, config=CONFIGS)
         confluent.produce(kafka, "orders", numbered(range(5)))
         commit(kafka, "orders", "orders", 5)
+        pay(kafka, "payments")
 
         with mirror_maker(file, kafka, cluster, "kafka->palisade"):
             wait_until("offsets arrive", lambda: has_offsets(new, "orders", 5), 3 * DEADLINE_S)
             assert overrides(new, "orders") == in_force
+            expect_only_committed_payment(palisade, "payments")
             raised = ConfigEntry("retention.ms", "99000000", incremental_operation=SET)
             resource = ConfigResource("topic", "orders", incremental_configs=[raised])
             confluent.result(old.incremental_alter_configs([resource]))
@@ -110,11 +125,13 @@ def test_application_moves_in_and_out_again(cluster: Cluster, tmp_path: Path) ->
         confluent.create_topic(palisade, "invoices", 4, config=in_force)
         confluent.produce(palisade, "invoices", numbered(range(7)))
         commit(palisade, "invoices", "invoices", 7)
+        pay(palisade, "refunds")
         confluent.result(old.delete_topics(["orders"]))
 
         with mirror_maker(file, kafka, cluster, "palisade->kafka"):
             wait_until("offsets return", lambda: has_offsets(old, "invoices", 7), 3 * DEADLINE_S)
             wait_until("all offsets return", lambda: has_offsets(old, "orders", 7))
+            expect_only_committed_payment(kafka, "refunds")
             for topic in "orders", "invoices":
                 assert overrides(old, topic) == in_force
                 assert confluent.read_log(kafka, topic, 4) == numbered(range(7))
