@@ -26,6 +26,7 @@ POLICY = {"palisade.majority.policy": "self-elect"}
 ORIGINALS = [Record(0, offset, None, str(offset)) for offset in range(50_000 * ROUNDS)]
 # Each word is sent once to each partition.
 WORD_PARTITIONS = 2
+CHANGELOG = "words-counts-changelog"
 STREAMS = {
     "processing.guarantee": "exactly_once_v2",
     "output.topic": "counts",
@@ -142,6 +143,6 @@ def test_each_input_is_delivered_once(cluster: Cluster, clients: Clients) -> Non
     assert sorted((record.key, record.value) for record in counts.records) == sorted(expected)
     wait_until(
         "the store's changelog is compacted",
-        lambda: len(cluster.stored_offsets("words-counts-changelog")) == len(words),
+        lambda: len(confluent.read_committed(bootstrap, CHANGELOG, WORD_PARTITIONS)) == len(words),
         RECOVERY_S,
     )

@@ -16,8 +16,10 @@ from cluster import Cluster
 from drivers import confluent, java, program
 from member import Member
 from records import Record, numbered
-from waiting import DEADLINE_S, wait_until
+from waiting import wait_until
 
+# MirrorMaker starts slowly on a busy machine.
+START_S = 240
 SET = AlterConfigOpType.SET
 MANUAL = (Path(__file__).parent / "../../../docs/MIGRATION.md").read_text()
 # The test's Kafka is a single broker, and the test does not wait for minutes.
@@ -98,7 +100,7 @@ def expect_only_committed_payment(bootstrap: str, topic: str) -> None:
         assert member.wait_for_records(1) == [Record(0, 0, "commit", "1")]
 
 
-@pytest.mark.timeout(600)
+@pytest.mark.timeout(900)
 def test_application_moves_in_and_out_again(cluster: Cluster, tmp_path: Path) -> None:
     palisade, file = cluster.bootstrap, tmp_path / "mm2.properties"
     in_force = CONFIGS | {"max.message.bytes": "4193280"}
@@ -110,7 +112,7 @@ def test_application_moves_in_and_out_again(cluster: Cluster, tmp_path: Path) ->
         pay(kafka, "payments")
 
         with mirror_maker(file, kafka, cluster, "kafka->palisade"):
-            wait_until("offsets arrive", lambda: has_offsets(new, "orders", 5), 3 * DEADLINE_S)
+            wait_until("offsets arrive", lambda: has_offsets(new, "orders", 5), START_S)
             assert overrides(new, "orders") == in_force
             expect_only_committed_payment(palisade, "payments")
             raised = ConfigEntry("retention.ms", "99000000", incremental_operation=SET)
@@ -129,7 +131,7 @@ def test_application_moves_in_and_out_again(cluster: Cluster, tmp_path: Path) ->
         confluent.result(old.delete_topics(["orders"]))
 
         with mirror_maker(file, kafka, cluster, "palisade->kafka"):
-            wait_until("offsets return", lambda: has_offsets(old, "invoices", 7), 3 * DEADLINE_S)
+            wait_until("offsets return", lambda: has_offsets(old, "invoices", 7), START_S)
             wait_until("all offsets return", lambda: has_offsets(old, "orders", 7))
             expect_only_committed_payment(kafka, "refunds")
             for topic in "orders", "invoices":

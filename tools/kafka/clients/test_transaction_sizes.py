@@ -1,4 +1,4 @@
-"""One Java producer commits many transactions, or a wide one.
+"""One producer commits many transactions, or a wide one.
 
 `PALISADE_TRANSACTIONS=70000` makes the producer's epoch overflow twice, and
 `PALISADE_PARTITIONS=100000` spans the largest topic.
@@ -12,33 +12,40 @@ import pytest
 from confluent_kafka.cimpl import NewTopic
 
 from cluster import BINARIES, Cluster
-from drivers import confluent, java
+from drivers import confluent, franz, java
+from records import Record
 
 TRANSACTIONS = int(os.environ.get("PALISADE_TRANSACTIONS", "200"))
 PARTITIONS = int(os.environ.get("PALISADE_PARTITIONS", "200"))
 LIMIT_S = 300 + max(TRANSACTIONS, PARTITIONS) // 30
 
+pytestmark = pytest.mark.timeout(LIMIT_S)
 
-@pytest.mark.timeout(LIMIT_S)
-@pytest.mark.parametrize(
-    ("transactions", "partitions"), [(TRANSACTIONS, 1), (1, PARTITIONS)], ids=["many", "wide"]
-)
-def test_every_record_is_committed_once(
-    transactions: int, partitions: int, unstarted: Cluster
-) -> None:
+
+def committed(cluster: Cluster, topic: str) -> list[Record]:
+    # A new producer starts only once the last transaction of its id has ended everywhere.
+    confluent.open_transactional(cluster.bootstrap, topic, deadline_s=LIMIT_S)
+    command = [str(BINARIES / "palisade"), "consume", topic, "--json"]
+    lines = map(json.loads, subprocess.check_output(command, env=cluster.environment).splitlines())
+    return sorted(Record(it["partition"], it["offset"], it["key"], it["record"]) for it in lines)
+
+
+def test_java_producer_commits_many_transactions(broker: Cluster, topic: str) -> None:
+    command = [*java.PROGRAM, "commit", broker.bootstrap, topic, str(TRANSACTIONS)]
+
+    subprocess.run(command, check=True)
+
+    assert committed(broker, topic) == [Record(0, 2 * n, None, str(n)) for n in range(TRANSACTIONS)]
+
+
+# The Java producer copies its map of partitions for each new one, which takes too long here.
+def test_transaction_spans_many_partitions(unstarted: Cluster) -> None:
     unstarted.start_single_broker()
     admin = confluent.open_admin(unstarted.bootstrap)
-    topics = [NewTopic("t", partitions)]
-    admin.create_topics(topics, request_timeout=LIMIT_S // 2)["t"].result()
+    admin.create_topics([NewTopic("t", PARTITIONS)], request_timeout=LIMIT_S // 2)["t"].result()
+    records = [Record(index, 0, None, "wide") for index in range(PARTITIONS)]
+    command = [*franz.PROGRAM, "commit", unstarted.bootstrap, "t"]
 
-    # The second run starts its producer, which waits until the last transaction has ended.
-    for count in transactions, 0:
-        arguments = ["commit", unstarted.bootstrap, "t", str(count), str(partitions)]
-        subprocess.run([*java.PROGRAM, *arguments], check=True)
+    subprocess.run(command, input=json.dumps(records), text=True, check=True)
 
-    command = [str(BINARIES / "palisade"), "consume", "t", "--json"]
-    lines = subprocess.check_output(command, env=unstarted.environment).splitlines()
-    stored = sorted(
-        (each["partition"], each["offset"], each["record"]) for each in map(json.loads, lines)
-    )
-    assert stored == [(p, 2 * n, str(n)) for p in range(partitions) for n in range(transactions)]
+    assert committed(unstarted, "t") == records

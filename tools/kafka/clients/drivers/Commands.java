@@ -42,8 +42,7 @@ final class Commands {
         case "produce" -> produce(arguments[2]);
         case "count" -> count(arguments[2]);
         case "transact" -> transact(arguments[2]);
-        case "commit" ->
-            commit(arguments[2], Integer.parseInt(arguments[3]), Integer.parseInt(arguments[4]));
+        case "commit" -> commit(arguments[2], Integer.parseInt(arguments[3]));
         case "consume" -> consume(arguments[2], arguments[3], arguments[4], arguments[5]);
         case "follow" -> follow(arguments[2]);
         default -> throw new IllegalArgumentException(arguments[0]);
@@ -106,21 +105,14 @@ final class Commands {
     }
   }
 
-  /** Commits transactions. Each sends its number to every partition. */
-  private static void commit(String topic, int transactions, int partitions) {
+  /** Commits transactions. Each sends its number to the first partition. */
+  private static void commit(String topic, int transactions) {
     SETTINGS.put("transactional.id", topic);
-    // A wide transaction takes minutes, and a buffer for each partition.
-    for (String limit : List.of("transaction.timeout.ms", "delivery.timeout.ms", "max.block.ms")) {
-      SETTINGS.put(limit, 1_800_000);
-    }
-    SETTINGS.put("batch.size", 128);
     try (var producer = producer()) {
       producer.initTransactions();
       for (int number = 0; number < transactions; number++) {
         producer.beginTransaction();
-        for (int index = 0; index < partitions; index++) {
-          producer.send(new ProducerRecord<>(topic, index, null, Integer.toString(number)));
-        }
+        producer.send(new ProducerRecord<>(topic, 0, null, Integer.toString(number)));
         producer.commitTransaction();
       }
     }

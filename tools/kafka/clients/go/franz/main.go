@@ -4,6 +4,7 @@ package main
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -26,9 +27,21 @@ func produce(brokers []string, topic string, given []driver.Record) {
 		records = append(records, record)
 	}
 	partitioner := kgo.RecordPartitioner(kgo.ManualPartitioner())
+	if driver.Commits() {
+		timeout := kgo.TransactionTimeout(time.Hour)
+		commit(open(brokers, partitioner, kgo.TransactionalID(topic), timeout), records)
+		return
+	}
 	client := open(brokers, kgo.AllowAutoTopicCreation(), partitioner)
 	defer client.Close()
 	driver.Check(client.ProduceSync(context.Background(), records...).FirstErr())
+}
+
+func commit(client *kgo.Client, records []*kgo.Record) {
+	defer client.Close()
+	driver.Check(client.BeginTransaction())
+	driver.Check(client.ProduceSync(context.Background(), records...).FirstErr())
+	driver.Check(client.EndTransaction(context.Background(), kgo.TryCommit))
 }
 
 func consume(running context.Context, brokers []string, topic, group, protocol string) {

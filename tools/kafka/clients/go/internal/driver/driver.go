@@ -54,6 +54,11 @@ func Transacts() bool {
 	return os.Args[1] == "transact"
 }
 
+// Commits returns whether all records are to be produced in one transaction.
+func Commits() bool {
+	return os.Args[1] == "commit"
+}
+
 // ReadsCommitted returns whether the consumer is to skip open and aborted transactions.
 func ReadsCommitted() bool {
 	return os.Args[6] == "read_committed"
