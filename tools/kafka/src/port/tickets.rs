@@ -3,7 +3,6 @@
 
 use std::collections::HashMap;
 
-use futures_util::future::join_all;
 use palisade_engine::transactions::coordinator::Joining;
 use palisade_engine::transactions::{Session, Ticket, TransactionId};
 use palisade_engine::{Partition, PartitionId};
@@ -11,11 +10,15 @@ use palisade_sidecar::agent::{Claim, JoinedPartition};
 use palisade_sidecar::client::DataError;
 
 use crate::cluster::Cluster;
+use crate::lists::in_parallel;
 use crate::transactions::refusal_of;
 use crate::wire::{ErrorCode, Failure};
 
 /// The most tickets that a connection keeps. A batch without one asks the coordinator again.
 const TICKETS_MAX: usize = 250_000;
+/// Tokio lets a task finish only 128 waits in one turn, but each turn polls all that are ready.
+/// Without this limit, the time for a request would grow with the square of its partitions.
+const TAKEN_AT_ONCE: usize = 512;
 
 #[derive(Default)]
 pub(super) struct Tickets {
@@ -59,7 +62,7 @@ impl Tickets {
             Some(held) if held.ticket.is_valid_for(held.transaction).await => None,
             _ => Some(node.ticket(partition).await),
         };
-        let taken = join_all(partitions.iter().map(take)).await;
+        let taken = in_parallel(&partitions, TAKEN_AT_ONCE, take).await;
         let mut failures = HashMap::new();
         let mut new = Vec::new();
         for (partition, taken) in partitions.iter().zip(taken) {
