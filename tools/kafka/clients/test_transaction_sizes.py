@@ -25,7 +25,7 @@ pytestmark = pytest.mark.timeout(LIMIT_S)
 def committed(cluster: Cluster, topic: str) -> list[Record]:
     # A new producer starts only once the last transaction of its id has ended everywhere.
     confluent.open_transactional(cluster.bootstrap, topic, deadline_s=LIMIT_S)
-    command = [str(BINARIES / "palisade"), "consume", topic, "--json"]
+    command = [str(BINARIES / "palisade"), "consume", topic, "--json", "--deadline=5m"]
     lines = map(json.loads, subprocess.check_output(command, env=cluster.environment).splitlines())
     return sorted(Record(it["partition"], it["offset"], it["key"], it["record"]) for it in lines)
 
