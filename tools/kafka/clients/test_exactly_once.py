@@ -103,7 +103,8 @@ def test_each_input_is_delivered_once(cluster: Cluster, clients: Clients) -> Non
     for topic in "originals", "copies", "counts":
         confluent.create_topic(bootstrap, topic, config=POLICY)
     confluent.create_topic(bootstrap, "words", WORD_PARTITIONS, config=POLICY)
-    confluent.produce(bootstrap, "originals", ORIGINALS, {"enable.idempotence": True})
+    settings = {"enable.idempotence": True, "queue.buffering.max.messages": len(ORIGINALS)}
+    confluent.produce(bootstrap, "originals", ORIGINALS, settings)
     copier, counter = clients.start_copier(transaction_size=1), clients.start_counter()
 
     with (

@@ -11,7 +11,7 @@ import subprocess
 import pytest
 from confluent_kafka.cimpl import NewTopic
 
-from cluster import BINARIES, Cluster
+from cluster import Cluster
 from drivers import confluent, franz, java
 from records import Record
 
@@ -22,20 +22,15 @@ LIMIT_S = 300 + max(TRANSACTIONS, PARTITIONS) // 30
 pytestmark = pytest.mark.timeout(LIMIT_S)
 
 
-def committed(cluster: Cluster, topic: str) -> list[Record]:
-    # A new producer starts only once the last transaction of its id has ended everywhere.
-    confluent.open_transactional(cluster.bootstrap, topic, deadline_s=LIMIT_S)
-    command = [str(BINARIES / "palisade"), "consume", topic, "--json", "--deadline=5m"]
-    lines = map(json.loads, subprocess.check_output(command, env=cluster.environment).splitlines())
-    return sorted(Record(it["partition"], it["offset"], it["key"], it["record"]) for it in lines)
-
-
 def test_java_producer_commits_many_transactions(broker: Cluster, topic: str) -> None:
     command = [*java.PROGRAM, "commit", broker.bootstrap, topic, str(TRANSACTIONS)]
 
     subprocess.run(command, check=True)
 
-    assert committed(broker, topic) == [Record(0, 2 * n, None, str(n)) for n in range(TRANSACTIONS)]
+    # A new producer starts only once the last transaction of its id has ended everywhere.
+    confluent.open_transactional(broker.bootstrap, topic)
+    expected = [Record(0, 2 * number, None, str(number)) for number in range(TRANSACTIONS)]
+    assert confluent.read_committed(broker.bootstrap, topic) == expected
 
 
 # The Java producer copies its map of partitions for each new one, which takes too long here.
@@ -46,6 +41,7 @@ def test_transaction_spans_many_partitions(unstarted: Cluster) -> None:
     records = [Record(index, 0, None, "wide") for index in range(PARTITIONS)]
     command = [*franz.PROGRAM, "commit", unstarted.bootstrap, "t"]
 
-    subprocess.run(command, input=json.dumps(records), text=True, check=True)
+    lines = subprocess.check_output(command, input=json.dumps(records), text=True).splitlines()
 
-    assert committed(unstarted, "t") == records
+    read = [Record(*json.loads(line.removeprefix("record "))[:4]) for line in lines]
+    assert sorted(read) == records

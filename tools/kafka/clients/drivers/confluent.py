@@ -31,13 +31,11 @@ def produce(bootstrap: str, topic: str, records: list[Record], settings: Setting
     assert errors == [None] * len(records), errors
 
 
-def open_transactional(
-    bootstrap: str, name: str, settings: Settings = None, deadline_s: int = DEADLINE_S
-) -> Producer:
+def open_transactional(bootstrap: str, name: str, settings: Settings = None) -> Producer:
     producer = Producer(
         {"bootstrap.servers": bootstrap, "transactional.id": name} | (settings or {})
     )
-    producer.init_transactions(deadline_s)
+    producer.init_transactions(DEADLINE_S)
     return producer
 
 

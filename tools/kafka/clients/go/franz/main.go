@@ -30,6 +30,7 @@ func produce(brokers []string, topic string, given []driver.Record) {
 	if driver.Commits() {
 		timeout := kgo.TransactionTimeout(time.Hour)
 		commit(open(brokers, partitioner, kgo.TransactionalID(topic), timeout), records)
+		readBack(brokers, topic, len(records))
 		return
 	}
 	client := open(brokers, kgo.AllowAutoTopicCreation(), partitioner)
@@ -42,6 +43,20 @@ func commit(client *kgo.Client, records []*kgo.Record) {
 	driver.Check(client.BeginTransaction())
 	driver.Check(client.ProduceSync(context.Background(), records...).FirstErr())
 	driver.Check(client.EndTransaction(context.Background(), kgo.TryCommit))
+}
+
+// readBack reports the first committed records of a topic.
+func readBack(brokers []string, topic string, count int) {
+	client := open(brokers, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	defer client.Close()
+	for count > 0 {
+		fetches := client.PollFetches(context.Background())
+		driver.Check(fetches.Err())
+		for _, r := range fetches.Records() {
+			driver.Record{Partition: r.Partition, Offset: r.Offset, Key: r.Key, Value: r.Value}.Report()
+			count--
+		}
+	}
 }
 
 func consume(running context.Context, brokers []string, topic, group, protocol string) {

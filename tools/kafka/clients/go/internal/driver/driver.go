@@ -54,7 +54,7 @@ func Transacts() bool {
 	return os.Args[1] == "transact"
 }
 
-// Commits returns whether all records are to be produced in one transaction.
+// Commits returns whether all records are to be produced in one transaction, and read back.
 func Commits() bool {
 	return os.Args[1] == "commit"
 }
