@@ -18,6 +18,10 @@ use crate::partition::{AppendError, Appended};
 /// Sequence numbers count records, and wrap at this value; see [`Sequences::CountRecords`].
 const SEQUENCE_END: u64 = 1 << 31;
 
+/// Tokio lets a task finish only 128 waits in one turn, but each turn polls all that are ready.
+/// Without this limit, the time to include partitions would grow with the square of their number.
+const TICKETS_AT_ONCE: usize = 512;
+
 /// Runs the transactions of one transactional id, one at a time. Create one with
 /// [`Transactions::producer`].
 #[derive(Debug)]
@@ -253,7 +257,10 @@ impl Transaction<'_> {
         if new.is_empty() {
             return Ok(());
         }
-        let tickets = try_join_all(new.iter().map(|partition| partition.ticket())).await?;
+        let mut tickets = Vec::new();
+        for some in new.chunks(TICKETS_AT_ONCE) {
+            tickets.extend(try_join_all(some.iter().map(|partition| partition.ticket())).await?);
+        }
         let participant =
             |it: &&Partition| Participant::new(it.id(), it.name().stream.clone(), false);
         let id = self.join(new.iter().map(participant).collect()).await?;
