@@ -29,6 +29,7 @@ fn sound_cluster_passes_and_leaves_only_its_timeline() {
     assert!(
         ["acknowledged", "faults", "backups"].iter().all(|key| verdict[key].as_u64() > Some(0))
     );
+    assert!(verdict["transactions"]["committed"].as_u64() > Some(0), "{verdict}");
     let page = std::fs::read_to_string(directory.path().join("t.html")).unwrap();
     assert!(page.contains("self-elect/1") && page.contains("<title>n"), "{page}");
     assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 1);

@@ -9,7 +9,7 @@ use palisade_backup::{Archive, RestoreOptions, Site};
 use palisade_sidecar::client::DataClient;
 use palisade_workload::clients::{Clients, QUEUE};
 use palisade_workload::log_workload::read_all;
-use palisade_workload::target::{RECOVERY_WAIT, until};
+use palisade_workload::target::{RECOVERY_WAIT, Target as _, until};
 
 use super::cluster::Cluster;
 

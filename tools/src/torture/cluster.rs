@@ -11,7 +11,7 @@ use palisade_cluster::{Filter, Members, PrivateNetwork, Volume};
 use palisade_sidecar::admin::{AdminAnswer, AdminChange, AdminClient, ChangeRequest, UserRequest};
 use palisade_sidecar::client::{DataClient, DataClientConfig};
 use palisade_sidecar::security::UserChange;
-use palisade_workload::clients::QUEUE;
+use palisade_workload::clients::LOGS;
 use palisade_workload::target::{ADMIN_DEADLINE, Target, until};
 
 use super::certificates::Certificates;
@@ -100,14 +100,6 @@ impl Cluster {
         Ok(())
     }
 
-    /// A client with all rights.
-    pub(super) fn new_operator_client(&self) -> DataClient {
-        DataClient::with_credentials(
-            DataClientConfig::new(self.members.data_addresses()),
-            self.certificates.as_ref().map(|it| it.operator.clone()).unwrap_or_default(),
-        )
-    }
-
     pub(super) fn can_cut(&self) -> bool {
         self.network.is_some()
     }
@@ -153,7 +145,7 @@ impl Cluster {
         let partitions =
             until(async || Ok(self.admin.partitions(None, ADMIN_DEADLINE).await?)).await?;
         let mut counts = BTreeMap::new();
-        let is_log = |name: &str| !name.contains(QUEUE);
+        let is_log = |name: &str| LOGS.iter().any(|(log, _)| name.starts_with(log));
         for owner in partitions.into_iter().filter(|it| is_log(&it.name)).filter_map(|it| it.owner)
         {
             *counts.entry(owner).or_default() += 1;
@@ -177,6 +169,13 @@ impl Target for Cluster {
         DataClient::with_credentials(
             DataClientConfig::new(self.members.data_addresses()),
             self.certificates.as_ref().map(|it| it.client.clone()).unwrap_or_default(),
+        )
+    }
+
+    fn new_operator_client(&self) -> DataClient {
+        DataClient::with_credentials(
+            DataClientConfig::new(self.members.data_addresses()),
+            self.certificates.as_ref().map(|it| it.operator.clone()).unwrap_or_default(),
         )
     }
 

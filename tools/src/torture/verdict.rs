@@ -25,6 +25,7 @@ pub(super) struct Verdict {
     /// The faults that could not be injected, with the reason.
     pub(super) skipped: Vec<String>,
     queue: QueueCoverage,
+    transactions: TransactionCounts,
     /// The backups that have finished.
     backups: usize,
     /// The first violations. They include a cluster that does not recover.
@@ -38,6 +39,13 @@ struct QueueCoverage {
     dead_lettered: usize,
 }
 
+#[derive(Debug, Default, Serialize)]
+struct TransactionCounts {
+    committed: usize,
+    aborted_reads: usize,
+    torn: usize,
+}
+
 impl Verdict {
     pub(super) fn new(seed: u64) -> Verdict {
         Verdict { seed, ..Verdict::default() }
@@ -48,6 +56,11 @@ impl Verdict {
         self.queue = QueueCoverage { sent, redelivered_after_failover, dead_lettered };
         (self.acknowledged, self.lost) = (checked.acknowledged, checked.lost);
         (self.duplicated, self.reordered) = (checked.duplicated, checked.reordered);
+        self.transactions = TransactionCounts {
+            committed: checked.transactions,
+            aborted_reads: checked.aborted_reads,
+            torn: checked.torn,
+        };
         self.violations.extend(checked.violations);
     }
 

@@ -1,4 +1,4 @@
-//! The streams of a run and their clients: logs, a consumer group and a queue.
+//! The streams of a run and their clients: logs, a consumer group, a queue and transfers.
 
 #![expect(clippy::missing_errors_doc, reason = "every error fails the run")]
 
@@ -18,8 +18,10 @@ use crate::pace::Pace;
 use crate::queue_history::QueueRule;
 use crate::queue_workload::QueueWorkload;
 use crate::target::{ADMIN_DEADLINE, RECOVERY_WAIT, Target, check_redundant, until};
+use crate::transfers::history::{TransferFault, Violation};
+use crate::transfers::{Commits, TransferWorkload};
 
-const STREAMS: [(&str, Policy); 3] = [
+pub const LOGS: [(&str, Policy); 3] = [
     ("fail-closed", Policy::FailClosed),
     ("serve-settled", Policy::ServeSettled),
     ("self-elect", Policy::SelfElect),
@@ -31,7 +33,7 @@ const CONSUMERS: u64 = 4;
 const VISIBILITY_MS: u64 = 1_000;
 const DELIVERIES_MAX: u32 = 4;
 
-/// The shortest pause of the queue's producer and of the group's consumer.
+/// The shortest pause of the queue's producer, of the group's consumer and of the transfers.
 const SLOW_PACE_MIN: Duration = Duration::from_millis(50);
 
 /// What the clients do.
@@ -41,20 +43,22 @@ pub struct Plan {
     /// Whether a group reads the first log.
     pub has_group: bool,
     pub has_queue: bool,
+    pub has_transfers: bool,
     pub durability: Durability,
     pub pace: Pace,
     pub seed: u64,
 }
 
 impl Plan {
-    /// Returns the plan with a log for each policy, a group and a queue.
+    /// Returns the plan with a log for each policy, a group, a queue and transfers.
     #[must_use]
     pub fn new(pace: Pace, seed: u64) -> Plan {
-        let logs = STREAMS.map(|(name, policy)| stream(name, policy)).into();
+        let logs = LOGS.map(|(name, policy)| stream(name, policy)).into();
         Plan {
             logs,
             has_group: true,
             has_queue: true,
+            has_transfers: true,
             durability: Durability::Committed,
             pace,
             seed,
@@ -68,6 +72,7 @@ pub struct Progress {
     acknowledged: Vec<Vec<usize>>,
     commits: u64,
     settled: u64,
+    transfers: Commits,
 }
 
 /// The result of checking all histories.
@@ -80,6 +85,10 @@ pub struct Checked {
     pub reordered: usize,
     /// See [`QueueHistory::coverage`](crate::queue_history::QueueHistory::coverage).
     pub queue_coverage: [usize; 3],
+    /// The transactions that have taken effect.
+    pub transactions: usize,
+    pub aborted_reads: usize,
+    pub torn: usize,
     pub violations: Vec<String>,
 }
 
@@ -93,6 +102,19 @@ impl Checked {
                 LogFault::Unexpected | LogFault::ShortRead => {}
             }
             self.violations.push(format!("{partition}: {text}"));
+        }
+    }
+
+    fn add_transfers(&mut self, violations: Vec<Violation>) {
+        for (fault, text) in violations {
+            match fault {
+                TransferFault::AbortedRead => self.aborted_reads += 1,
+                TransferFault::Torn => self.torn += 1,
+                TransferFault::Lost | TransferFault::Skipped => self.lost += 1,
+                TransferFault::ProcessedTwice => self.duplicated += 1,
+                TransferFault::Misplaced | TransferFault::TwoOutcomes => {}
+            }
+            self.violations.push(format!("the transfers have the fault {fault:?}: {text}"));
         }
     }
 
@@ -112,6 +134,7 @@ pub struct Clients {
     logs: Vec<Arc<LogWorkload>>,
     group: Option<Arc<GroupWorkload>>,
     queue: Option<Arc<QueueWorkload>>,
+    transfers: Option<Arc<TransferWorkload>>,
     producers: JoinSet<()>,
     consumers: JoinSet<String>,
 }
@@ -134,11 +157,31 @@ impl Clients {
             let group = GroupWorkload::new(cluster.new_client(), &plan.logs[0].name, pace.clone());
             clients.consumers.spawn(clients.group.insert(group).clone().consume());
         }
+        if plan.has_transfers {
+            clients.start_transfers(cluster, pace.clone(), plan.seed).await?;
+        }
         if plan.has_queue {
             clients.start_queue(cluster, pace, plan.seed).await?;
         }
         clients.wait_for_recovery(cluster).await?;
         Ok(clients)
+    }
+
+    async fn start_transfers(
+        &mut self,
+        cluster: &dyn Target,
+        pace: Pace,
+        seed: u64,
+    ) -> anyhow::Result<()> {
+        for request in TransferWorkload::creations() {
+            // The voters refuse compaction until they have learned each other's releases.
+            until(async || admitted(cluster.admin().configure(&request, ADMIN_DEADLINE).await?))
+                .await?;
+        }
+        let transfers = Arc::new(TransferWorkload::new(cluster.new_client(), pace));
+        self.transfers = Some(transfers.clone());
+        self.producers.spawn(async move { transfers.run(seed).await });
+        Ok(())
     }
 
     async fn start_queue(
@@ -172,11 +215,16 @@ impl Clients {
         self.queue.as_ref()
     }
 
+    pub fn transfers(&self) -> Option<&Arc<TransferWorkload>> {
+        self.transfers.as_ref()
+    }
+
     pub fn progress(&self) -> Progress {
         let acknowledged = self.logs.iter().map(|log| log.acknowledged()).collect();
         let commits = self.group.as_ref().map_or(0, |group| group.commits());
         let settled = self.queue.as_ref().map_or(0, |queue| queue.settled());
-        Progress { acknowledged, commits, settled }
+        let transfers = self.transfers.as_ref().map(|it| it.commits()).unwrap_or_default();
+        Progress { acknowledged, commits, settled, transfers }
     }
 
     /// For each client that has not been served since `before`, returns the partitions it needs.
@@ -196,6 +244,7 @@ impl Clients {
         if self.queue.as_ref().is_some_and(|it| it.settled() <= before.settled + CONSUMERS) {
             unserved.push((0..PARTITIONS).map(|index| format!("{QUEUE}/{index}")).collect());
         }
+        unserved.extend(self.transfers.as_ref().and_then(|it| it.unserved(before.transfers)));
         unserved
     }
 
@@ -218,6 +267,7 @@ impl Clients {
         let mut checked = Checked::default();
         self.logs.iter().for_each(|log| log.stop());
         self.queue.iter().for_each(|queue| queue.stop_producing());
+        self.transfers.iter().for_each(|transfers| transfers.stop());
         while let Some(ended) = self.producers.join_next().await {
             checked.violations.extend(ended.err().map(|error| error.to_string()));
         }
@@ -241,6 +291,15 @@ impl Clients {
             checked.violations.extend(drained.err().map(|error| format!("{error:#}")));
             let history = queue.history();
             checked.add_queue(history.coverage(), history.check(lock(), DELIVERIES_MAX));
+        }
+        if let Some(transfers) = &self.transfers {
+            let violations = transfers.check(&cluster.new_operator_client()).await;
+            let violations = violations.unwrap_or_else(|error| {
+                checked.violations.push(format!("{error:#}"));
+                transfers.history().check()
+            });
+            checked.add_transfers(violations);
+            checked.transactions = transfers.history().effective();
         }
         while let Some(ended) = self.consumers.try_join_next() {
             checked.violations.push(ended.unwrap_or_else(|error| error.to_string()));

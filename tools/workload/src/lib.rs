@@ -12,6 +12,7 @@ pub mod queue_history;
 pub mod queue_workload;
 pub mod target;
 pub mod timeline;
+pub mod transfers;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -19,6 +19,10 @@ const POLL_MIN: Duration = Duration::from_millis(50);
 pub trait Target {
     fn admin(&self) -> &AdminClient;
     fn new_client(&self) -> DataClient;
+    /// A client with all rights.
+    fn new_operator_client(&self) -> DataClient {
+        self.new_client()
+    }
     /// The voters and nodes that the cluster must be able to lose once it has recovered.
     fn names(&self) -> Vec<String>;
     /// Fails if a process has ended by itself, and nothing else would notice that.
