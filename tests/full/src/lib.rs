@@ -13,6 +13,7 @@ mod node;
 mod operator;
 mod scratch;
 mod script;
+mod transfers;
 mod truth;
 
 use std::sync::{Arc, OnceLock};
@@ -26,7 +27,12 @@ pub use self::script::Reached;
 
 /// Runs one seed with some of `faults`. With `is_safety_only`, it does not wait to see whether the
 /// cluster is served during a fault, or what `doctor` says.
-pub fn simulate(seed: u64, faults: &[Fault], is_safety_only: bool) -> (Report, Reached) {
+pub fn simulate(
+    seed: u64,
+    faults: &[Fault],
+    is_safety_only: bool,
+    has_transfers: bool,
+) -> (Report, Reached) {
     let mut random = fastrand::Rng::with_seed(seed);
     let reached = Arc::new(OnceLock::new());
     let result = reached.clone();
@@ -39,7 +45,8 @@ pub fn simulate(seed: u64, faults: &[Fault], is_safety_only: bool) -> (Report, R
             .nodes(if random.u8(..4) == 0 { 4 } else { 3 })
             .faults(faults)
             .script(async move |cluster| {
-                let ran = script::run(cluster, is_safety_only, seed.is_multiple_of(3)).await;
+                let compacts = seed.is_multiple_of(3);
+                let ran = script::run(cluster, is_safety_only, compacts, has_transfers).await;
                 let reached = ran.map_err(|error| format!("{error:#}"))?;
                 result.get_or_init(|| reached);
                 Ok(())
@@ -54,7 +61,8 @@ mod tests {
 
     #[test]
     fn seeds_pass_and_replay_after_other_seeds() {
-        let run = |seed| simulate(seed, &[Fault::Kill, Fault::Pause, Fault::PowerCut], false);
+        let faults = [Fault::Kill, Fault::Pause, Fault::PowerCut];
+        let run = |seed| simulate(seed, &faults, false, seed == 1);
 
         let runs = [1, 2, 3, 1].map(run);
 
@@ -63,6 +71,7 @@ mod tests {
             assert!(report.acknowledged > 0 && reached.acknowledged > 0 && reached.backups > 0);
         }
         assert!(runs.iter().any(|(_, reached)| reached.changes > 0));
+        assert!(runs[0].1.transactions > 0);
         assert_ne!(runs[0].0.fingerprint, runs[1].0.fingerprint);
         assert_eq!(runs[0].0.fingerprint, runs[3].0.fingerprint);
     }

@@ -39,8 +39,12 @@ pub(crate) fn new_client(cluster: &Cluster) -> DataClient {
 
 /// Returns a running node's replica of the first partition of `stream`.
 pub(crate) fn replica(node: Member, stream: &str) -> Option<Partition> {
+    replica_of(node, &format!("{stream}/0"))
+}
+
+pub(crate) fn replica_of(node: Member, partition: &str) -> Option<Partition> {
     let node = RUNNING.with_borrow(|nodes| nodes.get(&node.to_string())?.upgrade())?;
-    node.engine()?.find(&format!("{stream}/0").parse().expect("the name is valid"))
+    node.engine()?.find(&partition.parse().expect("the name is valid"))
 }
 
 pub(crate) async fn run(config: NodeConfig, rules: Rules) -> Result<(), Error> {

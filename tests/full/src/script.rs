@@ -19,6 +19,7 @@ use crate::backups::{Backups, back_up_dying_jobs};
 use crate::compaction::workload::Compacted;
 use crate::operator::{Operator, SINGLE, destroys_data};
 use crate::scratch::Scratch;
+use crate::transfers::Transfers;
 use crate::{calm, disasters, kafka, liveness, node, truth};
 
 /// The clients are slow, so that virtual time is cheap. They are hurried before each fault.
@@ -37,6 +38,8 @@ pub struct Reached {
     pub dead_letters: usize,
     /// The backups that have finished, with or without omissions.
     pub backups: usize,
+    /// The transactions that have taken effect.
+    pub transactions: usize,
 }
 
 struct Script<'a> {
@@ -51,8 +54,9 @@ pub(crate) async fn run(
     cluster: &Cluster,
     is_safety_only: bool,
     compacts: bool,
+    has_transfers: bool,
 ) -> anyhow::Result<Reached> {
-    let plan = choose_plan(cluster);
+    let plan = Plan { has_transfers, ..choose_plan(cluster) };
     let kafka_commits = one_in(4).then(Cell::default);
     let script = Script { cluster, is_safety_only, plan, kafka_commits };
     let pace = &script.plan.pace;
@@ -100,18 +104,31 @@ impl Script<'_> {
         let clients = Clients::start(&mut self, plan).await?;
         let operator = Operator::new(cluster).await?;
         let backups = Backups::start(cluster, &clients).await?;
+        let transfers = clients.transfers().map(|it| Transfers::new(cluster, it.clone()));
+        let mut transferring = Box::pin(async {
+            match &transfers {
+                Some(transfers) => transfers.run(&plan.pace).await,
+                None => std::future::pending().await,
+            }
+        });
         tokio::select! {
             injected = self.inject_faults(&clients, &operator) => injected?,
             () = backups.run() => unreachable!("the backups do not end"),
+            () = &mut transferring => unreachable!("the transfers do not end"),
         }
         cluster.heal_all();
         let recovering = async {
             backups.finish_restore().await;
-            self.recover(&clients).await
+            self.recover(&clients).await?;
+            match &transfers {
+                Some(transfers) => transfers.wait_for_recovery().await,
+                None => Ok(()),
+            }
         };
         let recovered = tokio::select! {
-        recovered = recovering => recovered,
-        () = operator.keep_undoing() => unreachable!("the operator does not end"),
+            recovered = recovering => recovered,
+            () = operator.keep_undoing() => unreachable!("the operator does not end"),
+            () = transferring => unreachable!("the transfers do not end"),
         };
         if let Err(error) = recovered {
             cluster.fail(Check::Liveness, format!("after all faults: {error:#}"));
@@ -120,6 +137,9 @@ impl Script<'_> {
         let self_elections = count_self_elections(&clients);
         let checked = clients.finish_and_check(&self).await;
         checked.violations.iter().for_each(|text| cluster.fail(Check::Safety, text));
+        if let Some(transfers) = &transfers {
+            transfers.check().await;
+        }
         backups.check().await;
         let [_, redelivered_by_successors, dead_letters] = checked.queue_coverage;
         let acknowledged = checked.acknowledged;
@@ -130,6 +150,7 @@ impl Script<'_> {
             redelivered_by_successors,
             dead_letters,
             backups: backups.finished(),
+            transactions: checked.transactions,
         })
     }
 

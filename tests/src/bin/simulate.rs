@@ -57,6 +57,9 @@ struct Arguments {
     /// With --full, checks neither liveness nor truth.
     #[arg(long, requires = "full")]
     safety_only: bool,
+    /// With --full, runs the transfers between accounts in every seed, not only in the even ones.
+    #[arg(long, requires = "full")]
+    transfers: bool,
     /// With --full, writes the timeline of each failed seed to DIRECTORY/SEED.html.
     #[arg(long, requires = "full", value_name = "DIRECTORY")]
     timelines: Option<PathBuf>,
@@ -141,6 +144,7 @@ impl Total {
             "redelivered_by_successors": self.reached.redelivered_by_successors,
             "expirations": self.reached.expirations,
             "dead_letters": self.reached.dead_letters,
+            "transactions": self.reached.transactions,
             "violations": self.failures.len(),
             "failures": failures,
             "replayed": self.replayed,
@@ -203,12 +207,17 @@ fn list_faults(faults: &[Fault]) -> String {
 }
 
 fn simulate_full(seed: u64, arguments: &Arguments) -> Outcome {
-    let Arguments { faults, safety_only, timelines, .. } = arguments;
+    let Arguments { faults, safety_only, transfers, timelines, .. } = arguments;
     let enabled = if faults.is_empty() { Fault::ALL } else { faults };
-    let (mut report, reached) = palisade_full_simulation::simulate(seed, enabled, *safety_only);
+    let has_transfers = *transfers || seed.is_multiple_of(2);
+    let (mut report, reached) =
+        palisade_full_simulation::simulate(seed, enabled, *safety_only, has_transfers);
     let mut replay = format!("replay: simulate --full --seeds 1 --first-seed {seed}");
     if !faults.is_empty() {
         replay += &format!(" --faults {}", list_faults(faults));
+    }
+    if *transfers {
+        replay += " --transfers";
     }
     if *safety_only {
         replay += " --safety-only";
@@ -230,6 +239,7 @@ fn simulate_full(seed: u64, arguments: &Arguments) -> Outcome {
             self_elections: reached.self_elections,
             redelivered_by_successors: reached.redelivered_by_successors,
             dead_letters: reached.dead_letters,
+            transactions: reached.transactions,
             ..Coverage::default()
         },
         failures: report

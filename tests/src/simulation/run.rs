@@ -85,6 +85,8 @@ pub struct Coverage {
     pub redelivered_by_successors: usize,
     /// Records of a queue that were forwarded as dead letters.
     pub dead_letters: usize,
+    /// Transactions that have taken effect.
+    pub transactions: usize,
     /// Retention passes that moved a log start.
     pub expirations: usize,
 }
@@ -98,6 +100,7 @@ impl Coverage {
         self.in_place_bytes += other.in_place_bytes;
         self.redelivered_by_successors += other.redelivered_by_successors;
         self.dead_letters += other.dead_letters;
+        self.transactions += other.transactions;
         self.expirations += other.expirations;
     }
 

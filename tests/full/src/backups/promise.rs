@@ -12,9 +12,11 @@ use palisade_workload::clients::{Clients, DEAD_LETTERS, QUEUE};
 use palisade_workload::log_workload::{LogWorkload, read_all};
 use palisade_workload::queue_workload::QueueWorkload;
 use palisade_workload::target::{RECOVERY_WAIT, until};
+use palisade_workload::transfers::{self, TransferWorkload};
 
 use super::{delete, deletion_of, restore};
 use crate::node;
+use crate::transfers::check_restored;
 
 /// What had been acknowledged at one moment.
 #[derive(Debug, Default)]
@@ -22,12 +24,15 @@ pub(super) struct Promise {
     /// The records of each partition of each log.
     records: BTreeMap<String, Vec<usize>>,
     jobs: BTreeSet<u64>,
+    /// For each stream of the transfers, the transactions that had taken effect.
+    transactions: BTreeMap<String, usize>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Promises {
     logs: Vec<Arc<LogWorkload>>,
     queue: Option<Arc<QueueWorkload>>,
+    transfers: Option<Arc<TransferWorkload>>,
     /// For each stream, from before the last backup that is known to have it.
     kept: Promise,
 }
@@ -37,6 +42,7 @@ impl Promises {
         Promises {
             logs: clients.logs().into(),
             queue: clients.queue().cloned(),
+            transfers: clients.transfers().cloned(),
             kept: Promise::default(),
         }
     }
@@ -49,12 +55,21 @@ impl Promises {
     pub(super) fn now(&self) -> Promise {
         let records = self.logs.iter().map(|log| (log.stream.clone(), log.acknowledged()));
         let jobs = self.queue.as_ref().map(|queue| queue.history().unacknowledged().collect());
-        Promise { records: records.collect(), jobs: jobs.unwrap_or_default() }
+        let transactions = self.transfers.iter().flat_map(|workload| {
+            transfers::STREAMS.map(|stream| (stream.to_owned(), workload.history().effective()))
+        });
+        Promise {
+            records: records.collect(),
+            jobs: jobs.unwrap_or_default(),
+            transactions: transactions.collect(),
+        }
     }
 
     /// Notes a backup of `streams` that began after `promise`.
     pub(super) fn keep(&mut self, promise: Promise, streams: &[String]) {
         self.kept.records.extend(promise.records.into_iter().filter(|it| streams.contains(&it.0)));
+        let transactions = promise.transactions.into_iter();
+        self.kept.transactions.extend(transactions.filter(|it| streams.contains(&it.0)));
         if streams.iter().any(|it| it == QUEUE) {
             self.kept.jobs = promise.jobs;
         }
@@ -66,6 +81,7 @@ impl Promises {
         options
             .streams
             .extend(self.queue.iter().flat_map(|_| [QUEUE, DEAD_LETTERS].map(String::from)));
+        options.streams.extend(self.kept.transactions.keys().cloned());
         for name in &options.streams {
             delete(cluster, &deletion_of(name)).await?;
         }
@@ -84,6 +100,9 @@ impl Promises {
                     );
                 }
             }
+        }
+        if let Some(transfers) = &self.transfers {
+            check_restored(cluster, transfers, &self.kept.transactions, &sources).await?;
         }
         // Only the streams of one backup are one cut.
         if let Some(queue) = self.queue.as_ref().filter(|_| sources[QUEUE] == sources[DEAD_LETTERS])

@@ -3,9 +3,10 @@
 use std::net::IpAddr;
 
 use palisade_kafka::protocol::{
-    Decoder, Encoder, ErrorCode, Request, RequestHeader, decode_response, encode_request,
+    Decoder, Encoder, ErrorCode, FindCoordinatorRequest, MetadataRequest, MetadataRequestTopic,
+    Request, RequestHeader, decode_response, encode_request,
 };
-use palisade_testkit::{Error, Socket};
+use palisade_testkit::{Error, Member, Socket};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 #[derive(Default)]
@@ -43,6 +44,32 @@ impl Connection {
         Ok(response)
     }
 
+    /// Asks a broker for the leader of a topic's first partition.
+    pub(super) async fn find_leader(
+        &mut self,
+        asked: IpAddr,
+        topic: &str,
+    ) -> Result<IpAddr, Error> {
+        let topics = Some(vec![MetadataRequestTopic { name: topic.into() }]);
+        let found = self.call(asked, &MetadataRequest { topics, ..Default::default() }).await?;
+        check(found.topics[0].error_code)?;
+        let id = found.topics[0].partitions[0].leader_id;
+        let leader = found.brokers.iter().find(|it| it.node_id == id).ok_or("no leader")?;
+        Ok(leader.host.parse()?)
+    }
+
+    /// The key type is 0 for a group, and 1 for a transactional id.
+    pub(super) async fn find_coordinator(
+        &mut self,
+        key: &str,
+        key_type: i8,
+    ) -> Result<IpAddr, Error> {
+        let find = FindCoordinatorRequest { key: key.into(), key_type };
+        let found = self.call(any_broker(), &find).await?;
+        check(found.error_code)?;
+        Ok(found.host.parse()?)
+    }
+
     async fn exchange(&mut self, broker: IpAddr, request: &[u8]) -> Result<Vec<u8>, Error> {
         let mut socket = match self.0.take() {
             Some((connected, socket)) if connected == broker => socket,
@@ -54,6 +81,10 @@ impl Connection {
         self.0 = Some((broker, socket));
         Ok(response)
     }
+}
+
+pub(super) fn any_broker() -> IpAddr {
+    Member::Node(fastrand::u8(1..=3)).address().ip()
 }
 
 pub(super) fn check(code: ErrorCode) -> Result<(), Error> {

@@ -27,7 +27,7 @@ pub(crate) async fn take_turns_in_group(cluster: &Cluster, pace: &Pace, commits:
     for at in [0, 1].into_iter().cycle() {
         let member = &mut members[at];
         let turn = async {
-            let mut coordinator = Coordinator::find().await?;
+            let mut coordinator = Coordinator::find(GROUP).await?;
             member.heartbeat(&mut coordinator, fastrand::u8(..5) > 0).await?;
             if !member.owned.iter().any(|Owned(_, partitions)| partitions.contains(&0)) {
                 return Ok(());
@@ -38,7 +38,7 @@ pub(crate) async fn take_turns_in_group(cluster: &Cluster, pace: &Pace, commits:
                     format!("{TOPIC}/0 has two holders in epoch {}", member.epoch),
                 );
             }
-            let position = coordinator.position().await?;
+            let position = coordinator.position(TOPIC).await?;
             if let Some(violation) = history.check(position.try_into()?) {
                 cluster.fail(Check::Safety, format!("{TOPIC}/0: {violation}"));
             }

@@ -21,8 +21,8 @@ pub(crate) async fn consume_in_group(cluster: &Cluster, pace: &Pace, commits: &C
     let mut history = PositionHistory::default();
     loop {
         let session = async {
-            let mut member = GroupMember::join().await?;
-            let position = member.coordinator.position().await?;
+            let mut member = GroupMember::join(GROUP).await?;
+            let position = member.coordinator.position(TOPIC).await?;
             if let Some(violation) = history.check(position.try_into()?) {
                 cluster.fail(Check::Safety, format!("{TOPIC}/0: {violation}"));
             }
@@ -41,20 +41,20 @@ pub(crate) async fn consume_in_group(cluster: &Cluster, pace: &Pace, commits: &C
     }
 }
 
-struct GroupMember {
-    coordinator: Coordinator,
-    id: String,
-    generation: i32,
+pub(super) struct GroupMember {
+    pub(super) coordinator: Coordinator,
+    pub(super) id: String,
+    pub(super) generation: i32,
 }
 
 impl GroupMember {
     /// A static member replaces its predecessor at once.
-    async fn join() -> Result<GroupMember, Error> {
-        let mut coordinator = Coordinator::find().await?;
+    pub(super) async fn join(group: &'static str) -> Result<GroupMember, Error> {
+        let mut coordinator = Coordinator::find(group).await?;
         let join = JoinGroupRequest {
-            group_id: GROUP.into(),
+            group_id: group.into(),
             session_timeout_ms: SESSION.as_millis().try_into()?,
-            group_instance_id: Some(GROUP.into()),
+            group_instance_id: Some(group.into()),
             protocol_type: "consumer".into(),
             protocols: vec![GroupProtocol { name: "range".into(), ..Default::default() }],
             ..Default::default()
@@ -64,10 +64,10 @@ impl GroupMember {
         let id = joined.member_id;
         let generation = joined.generation_id;
         let sync = SyncGroupRequest {
-            group_id: GROUP.into(),
+            group_id: group.into(),
             generation_id: generation,
             member_id: id.clone(),
-            group_instance_id: Some(GROUP.into()),
+            group_instance_id: Some(group.into()),
             assignments: Vec::new(),
         };
         check(coordinator.call(&sync).await?.error_code)?;

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use palisade_kafka::protocol::{
     FetchPartition, FetchRequest, FetchTopic, InitProducerIdRequest, ListOffsetsPartition,
-    ListOffsetsRequest, ListOffsetsTopic, MetadataRequest, MetadataRequestTopic,
-    PartitionProduceData, ProduceRequest, Records, TopicProduceData,
+    ListOffsetsRequest, ListOffsetsTopic, PartitionProduceData, ProduceRequest, Records,
+    TopicProduceData,
 };
 use palisade_kafka_records::{Batch, BatchBuilder, Producer};
-use palisade_testkit::{Client, Error, Member, Outcome};
+use palisade_testkit::{Client, Error, Outcome};
 use tokio::time::{sleep, timeout};
 
 use super::TOPIC;
-use super::connection::{Connection, check};
+use super::connection::{Connection, any_broker, check};
 
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(300);
@@ -64,13 +64,7 @@ impl Client for LogClient {
 
 impl LogClient {
     async fn find_leader(&mut self, asked: IpAddr) -> Result<IpAddr, Error> {
-        let topics = Some(vec![MetadataRequestTopic { name: TOPIC.into() }]);
-        let found =
-            self.connection.call(asked, &MetadataRequest { topics, ..Default::default() }).await?;
-        check(found.topics[0].error_code)?;
-        let id = found.topics[0].partitions[0].leader_id;
-        let leader = found.brokers.iter().find(|it| it.node_id == id).ok_or("no leader")?;
-        Ok(*self.leader.insert(leader.host.parse()?))
+        Ok(*self.leader.insert(self.connection.find_leader(asked, TOPIC).await?))
     }
 
     async fn next_sequence(&mut self, broker: IpAddr) -> Result<Producer, Error> {
@@ -88,7 +82,7 @@ impl LogClient {
     async fn produce(&mut self, request: &ProduceRequest) -> Result<Outcome, Error> {
         let leader = match self.leader {
             Some(leader) => leader,
-            None => self.find_leader(Member::Node(fastrand::u8(1..=3)).address().ip()).await?,
+            None => self.find_leader(any_broker()).await?,
         };
         let response = self.connection.call(leader, request).await?;
         let produced = &response.responses[0].partition_responses[0];

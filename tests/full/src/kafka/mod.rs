@@ -5,10 +5,13 @@ mod consumer_group;
 mod coordinator;
 mod group;
 mod log_client;
+mod processor;
+mod transactional_producer;
 
 pub(crate) use consumer_group::take_turns_in_group;
 pub(crate) use group::consume_in_group;
 pub(crate) use log_client::LogClient;
+pub(crate) use processor::Processors;
 
 pub(crate) const PORT: u16 = 9092;
 pub(crate) const TOPIC: &str = "kafka";
