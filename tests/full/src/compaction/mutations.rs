@@ -19,23 +19,29 @@ use crate::{kafka, node};
 /// Every script begins with this key at offset 0.
 const KEY: &[u8] = b"k";
 
+/// A script fixes the faults but not the timing, and under some timings a mutation does no harm.
+const SEEDS_TRIED: u64 = 3;
+
 /// Runs each rule's script with and without the rule. An error describes a mutation that was not
 /// caught, or a script that fails anyway.
 pub fn mutate_compaction(seed: u64) -> impl Iterator<Item = Result<(), String>> {
     CompactionRule::ALL.iter().map(move |&rule| {
-        let describe = |what, Report { violations, events, .. }| {
-            Err(format!("{what} {rule:?}, seed {seed}: {violations:?} after {events:#?}"))
-        };
-        let enabled = run(rule, Rules::default(), seed);
-        if !enabled.violations.is_empty() {
-            return describe("with", enabled);
+        let mut missed = String::new();
+        for seed in (0..SEEDS_TRIED).map(|later| seed.wrapping_add(later)) {
+            let describe = |what, Report { violations, events, .. }| {
+                format!("{what} {rule:?}, seed {seed}: {violations:?} after {events:#?}")
+            };
+            let enabled = run(rule, Rules::default(), seed);
+            if !enabled.violations.is_empty() {
+                return Err(describe("with", enabled));
+            }
+            let disabled = run(rule, rule.disabled(), seed);
+            if disabled.violations.iter().any(|it| it.check == Check::Safety) {
+                return Ok(());
+            }
+            missed = describe("without", disabled);
         }
-        let disabled = run(rule, rule.disabled(), seed);
-        if disabled.violations.iter().any(|it| it.check == Check::Safety) {
-            Ok(())
-        } else {
-            describe("without", disabled)
-        }
+        Err(missed)
     })
 }
 
