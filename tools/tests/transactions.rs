@@ -70,7 +70,13 @@ fn input_is_appended_whole_or_not_at_all() {
         aborts == [0, 3] || aborts == [3, 0],
         "a running transaction is left alone: {aborts:?}"
     );
+    run(&cluster, "group reset late --stream s --to end", "");
     run(&cluster, "produce s --transaction job", "");
+    assert_eq!(
+        run_json(&cluster, "group show late")["lag"],
+        2,
+        "it starts at the held-back record"
+    );
     let (code, result) = zombie.finish();
     assert_eq!((code, &result["reason"]), (3, &json!("producer_fenced")));
 
@@ -134,4 +140,28 @@ fn transaction_whose_end_was_lost_is_aborted_by_the_operator() {
 
     assert_eq!(aborted[0]["first_offset"], 1);
     assert_eq!(sorted_lines(&cluster, "s"), ["a", "b"]);
+}
+
+#[test]
+fn id_of_an_unfinished_transaction_is_refused_with_the_partition_that_is_down() {
+    let mut cluster = Cluster::formed(1, 3);
+    run(&cluster, "stream create s", "");
+    run(&cluster, "stream create other --replicas 3", "");
+    let producer =
+        OpenProducer::start(&cluster, "--transaction job --transaction-timeout 1h", "x\n");
+    let began = run_json(&cluster, "transaction list")[0]["began_us"].clone();
+    let down = owner(&cluster, "v1", "s");
+    cluster.kill(&down);
+
+    cluster.until("the refusal names the partition", || {
+        let (code, _, errors) =
+            attempt(&cluster, "produce other --transaction job --deadline 8s", "");
+        code == 3 && errors.contains("has not reached s/0")
+    });
+
+    let listed = &run_json(&cluster, "transaction list")[0];
+    assert_eq!((&listed["state"], &listed["began_us"]), (&json!("aborting"), &began));
+    cluster.start(&down);
+    assert_eq!(producer.finish().0, 3);
+    cluster.until("the id is free", || attempt(&cluster, "produce s --transaction job", "").0 == 0);
 }

@@ -162,7 +162,9 @@ impl Record {
         self.advance(moment);
         self.previous = own.map(|own| (own, Succession::Restarted));
         self.timeout = timeout;
-        self.since = moment.now;
+        if !self.is_unfinished() {
+            self.since = moment.now;
+        }
         Ok(())
     }
 

@@ -666,7 +666,7 @@ impl DataClient {
         wait: Duration,
     ) -> Result<Answer, ClientError> {
         let mut call = self.call(stream, partition, Repeat::Idempotent, wait, Instant::now());
-        let mut damage = None;
+        let mut obstacle = None;
         loop {
             let again = async {
                 let submitted = call.send(&make, (payload.clone(), 0)).await?;
@@ -675,8 +675,13 @@ impl DataClient {
                     Ok(answer) => return Ok(Some(answer)),
                     Err(error) => error,
                 };
-                if matches!(last, ClientError::Data(DataError::Corrupt { .. })) {
-                    damage = Some(last.clone());
+                if matches!(
+                    last,
+                    ClientError::Data(
+                        DataError::Corrupt { .. } | DataError::TransactionUnfinished { .. }
+                    )
+                ) {
+                    obstacle = Some(last.clone());
                 }
                 call.recover(last).await.map(|()| None)
             };
@@ -684,12 +689,12 @@ impl DataClient {
             match outcome {
                 Ok(None) => {}
                 Ok(Some(answer)) => return Ok(answer),
-                // The node's corruption report is more informative than a timeout while waiting for
-                // the repair.
+                // The node's report is more informative than a timeout while waiting for a repair,
+                // or for a transaction's end.
                 Err(ClientError::NotServed { .. } | ClientError::Unknown { .. })
-                    if damage.is_some() =>
+                    if obstacle.is_some() =>
                 {
-                    return Err(damage.expect("checked by the match guard"));
+                    return Err(obstacle.expect("checked by the match guard"));
                 }
                 Err(error) => return Err(error),
             }

@@ -52,7 +52,8 @@ pub(super) fn after(error: &DataError, repeat: Repeat) -> Next {
         DataError::NotOwner | DataError::Fenced { .. } | DataError::Stopping => Next::FindOwner,
         DataError::Unavailable { .. } => Next::FindOwner,
         DataError::Unknown if repeat == Repeat::Idempotent => Next::FindOwner,
-        DataError::Corrupt { may_be_mended: true, .. } => Next::RetrySameOwner,
+        DataError::Corrupt { may_be_mended: true, .. }
+        | DataError::TransactionUnfinished { .. } => Next::RetrySameOwner,
         DataError::LeaseExpired => Next::AwaitMajority,
         DataError::Stopped { .. } | DataError::DiskFull { .. } => Next::FindOther(STOPPED_WAIT),
         _ => Next::GiveUp,

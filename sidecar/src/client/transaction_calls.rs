@@ -85,6 +85,24 @@ impl TransactionCalls {
         Ok(open.first().filter(|(_, first)| *first <= offset).map(|(id, _)| *id))
     }
 
+    /// Moves an end back to the first record of an open transaction. A reader that started at
+    /// `committed` would get only the rest of it. A client with stale reads asks no owner.
+    pub async fn stable_end(
+        &self,
+        stream: &str,
+        partition: u32,
+        committed: u64,
+    ) -> Result<u64, ClientError> {
+        if self.0.owners_to_read().is_none() {
+            return Ok(committed);
+        }
+        match self.open_in(stream, partition).await {
+            Ok(open) => Ok(open.first().map_or(committed, |(_, first)| committed.min(*first))),
+            Err(ClientError::NodeTooOld { .. }) => Ok(committed),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Ends a transaction in one partition of the stream that has this name and id.
     pub async fn end_in(
         &self,

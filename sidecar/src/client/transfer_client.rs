@@ -9,6 +9,7 @@ use futures_util::future::BoxFuture;
 use palisade_engine::LogBounds;
 use palisade_engine::transactions::TIMEOUT_MAX;
 use palisade_engine::transfer::{Exported, split};
+use palisade_sidecar_metadata::rare_warning::RareWarning;
 use palisade_sidecar_metadata::wire::encoded::Reply;
 use palisade_sidecar_metadata::wire::reads::{RequestV14, Transfer};
 use palisade_sidecar_metadata::wire::session::PartitionKey;
@@ -44,6 +45,7 @@ impl TransferClient {
         let export = || self.call(Transfer::Export { from, bytes_max }, Bytes::new());
         let mut answer = export().await;
         let mut is_waiting = true;
+        let warning = RareWarning::default();
         while is_waiting
             && matches!(answer, Err(ClientError::NotServed { .. } | ClientError::Unknown { .. }))
         {
@@ -53,6 +55,10 @@ impl TransferClient {
             };
             // The owner answers, so a transaction may have ended just now. That gets one attempt.
             is_waiting = holder.is_some() && Instant::now() < give_up_at;
+            if is_waiting && warning.is_due() {
+                let TransferClient { stream, partition, .. } = self;
+                tracing::warn!("waiting for an open transaction in {stream}/{partition}");
+            }
             answer = export().await;
         }
         let (reply, payload) = answer?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::Clock;
 use palisade_process::quantities::{parse_duration, parse_time_us};
-use palisade_sidecar::client::{ClientError, DataClient};
+use palisade_sidecar::client::{ClientError, DataClient, TransactionCalls};
 
 /// Where reading starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,7 +82,10 @@ impl Start {
         match (self, self.time_us()) {
             (_, Some(time_us)) => client.offset_at(stream, partition, time_us).await,
             (Start::Offset(offset), None) => Ok(offset),
-            (Start::End, None) => Ok(client.watermarks(stream, partition).await?.committed),
+            (Start::End, None) => {
+                let committed = client.watermarks(stream, partition).await?.committed;
+                TransactionCalls(client.clone()).stable_end(stream, partition, committed).await
+            }
             (_, None) => Ok(client.watermarks(stream, partition).await?.log_start),
         }
     }

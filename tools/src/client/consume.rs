@@ -222,7 +222,11 @@ impl Scan {
         self.shared.iter().for_each(|group| reader.share(group));
         match self.from {
             Start::Oldest => {}
-            Start::End => reader.seek(reader.watermarks().committed),
+            Start::End => {
+                let committed = reader.watermarks().committed;
+                let calls = TransactionCalls(client.clone());
+                reader.seek(calls.stable_end(stream, partition, committed).await?);
+            }
             from => reader.seek(from.offset_in(client, stream, partition).await?),
         }
         let offset = reader.position();

@@ -220,6 +220,9 @@ fn classify(error: ClientError) -> anyhow::Error {
             | DataError::TransactionsNotCreated { code, .. },
         ) => typed(code),
         ClientError::Data(DataError::TransactionFenced) => typed("producer_fenced"),
+        ClientError::Data(DataError::TransactionUnfinished { .. }) => {
+            typed("transaction_unfinished")
+        }
         ClientError::Data(DataError::TransactionExpired) => typed("transaction_expired"),
         ClientError::Data(DataError::Invalid { .. }) => typed("invalid"),
         ClientError::Data(DataError::Denied { .. }) => typed("denied"),

@@ -440,6 +440,13 @@ pub enum DataError {
     /// The transaction has ended, has not begun, or does not include the partition.
     #[error("the producer has no open transaction that includes this partition")]
     TransactionNotOpen,
+    /// The previous transaction of this id is decided, but one of its partitions has not learned
+    /// that. No other can begin until that partition is back, or its stream is deleted.
+    #[error("{reason}")]
+    TransactionUnfinished {
+        /// The partition, and why it was not reached.
+        reason: String,
+    },
     /// The voters did not create the stream that stores the transactions.
     #[error("the first transactional producer changes the metadata, which was refused: {reason}")]
     TransactionsNotCreated {

@@ -51,7 +51,7 @@ pub(crate) fn transaction_failed(error: TransactionError) -> DataError {
         TransactionError::NotOpen => DataError::TransactionNotOpen,
         TransactionError::OtherUser => DataError::Denied { reason: error.to_string() },
         TransactionError::Unfinished { .. } | TransactionError::PreviousUnfinished { .. } => {
-            DataError::Unavailable { reason: error.to_string() }
+            DataError::TransactionUnfinished { reason: error.to_string() }
         }
         error => DataError::Invalid { reason: error.to_string() },
     }

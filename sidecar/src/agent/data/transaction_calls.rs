@@ -152,7 +152,8 @@ impl TransactionServer {
         }
         let stream = &partition.name().stream;
         invalid(format!(
-            "{stream} was not created for transactions, which need the name {TRANSACTIONS_STREAM}"
+            "{stream} stores no transactions; if it is an ordinary stream named \
+             {TRANSACTIONS_STREAM}, delete it, because transactions need that name"
         ))
     }
 
