@@ -1,6 +1,7 @@
 """MirrorMaker 2 moves topics, configs and offsets from Kafka to three brokers, and back."""
 
 import re
+import struct
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -83,8 +84,32 @@ def commit(bootstrap: str, group: str, topic: str, offset: int) -> None:
         consumer.commit(offsets=offsets, asynchronous=False)
 
 
-def has_offsets(admin: AdminClient, group: str, offset: int) -> bool:
-    return confluent.committed_offsets(admin, group) == dict.fromkeys(range(4), offset)
+def offset_syncs(source: str, target_name: str, topic: str) -> dict[int, list[int]]:
+    """Returns the offsets that MirrorMaker has noted as copied, by partition and in its order."""
+    syncs: dict[int, list[int]] = {index: [] for index in range(4)}
+    for message in confluent.read_messages(source, f"mm2-offset-syncs.{target_name}.internal"):
+        name, index = struct.unpack(f">2x{len(message.key()) - 6}si", message.key())
+        if name.decode() == topic:
+            syncs[index].append(struct.unpack(">qq", message.value())[1])
+    return syncs
+
+
+def wait_for_offsets(source: str, target: str, target_name: str, group: str, end: int) -> None:
+    """Waits until a group is at the end of the topic with its name, as MirrorMaker translates it.
+
+    Two of MirrorMaker's threads write the offset syncs, so an earlier one can be written last. It
+    then puts the group just after that one.
+    """
+    admin = confluent.open_admin(target)
+
+    def is_translated() -> bool:
+        offsets = confluent.committed_offsets(admin, group)
+        return len(offsets) == 4 and all(
+            end - 1 in syncs and offsets[index] in (end, syncs[-1] + 1)
+            for index, syncs in offset_syncs(source, target_name, group).items()
+        )
+
+    wait_until(f"the offsets of {group} arrive", is_translated, START_S)
 
 
 def pay(bootstrap: str, topic: str) -> None:
@@ -112,7 +137,7 @@ def test_application_moves_in_and_out_again(cluster: Cluster, tmp_path: Path) ->
         pay(kafka, "payments")
 
         with mirror_maker(file, kafka, cluster, "kafka->palisade"):
-            wait_until("offsets arrive", lambda: has_offsets(new, "orders", 5), START_S)
+            wait_for_offsets(kafka, palisade, "palisade", "orders", 5)
             assert overrides(new, "orders") == in_force
             expect_only_committed_payment(palisade, "payments")
             raised = ConfigEntry("retention.ms", "99000000", incremental_operation=SET)
@@ -122,8 +147,10 @@ def test_application_moves_in_and_out_again(cluster: Cluster, tmp_path: Path) ->
             wait_until("the change arrives", lambda: overrides(new, "orders") == in_force)
 
         confluent.produce(palisade, "orders", numbered(range(5, 7)))
+        starts = confluent.committed_offsets(new, "orders")
+        unread = [each for each in numbered(range(7)) if each.offset >= starts[each.partition]]
         with Member(java.consume, palisade, "orders") as member:
-            assert member.wait_for_records(8) == numbered(range(5, 7))
+            assert member.wait_for_records(len(unread)) == unread
         confluent.create_topic(palisade, "invoices", 4, config=in_force)
         confluent.produce(palisade, "invoices", numbered(range(7)))
         commit(palisade, "invoices", "invoices", 7)
@@ -131,12 +158,11 @@ def test_application_moves_in_and_out_again(cluster: Cluster, tmp_path: Path) ->
         confluent.result(old.delete_topics(["orders"]))
 
         with mirror_maker(file, kafka, cluster, "palisade->kafka"):
-            wait_until("offsets return", lambda: has_offsets(old, "invoices", 7), START_S)
-            wait_until("all offsets return", lambda: has_offsets(old, "orders", 7))
-            expect_only_committed_payment(kafka, "refunds")
             for topic in "orders", "invoices":
+                wait_for_offsets(palisade, kafka, "kafka", topic, 7)
                 assert overrides(old, topic) == in_force
                 assert confluent.read_log(kafka, topic, 4) == numbered(range(7))
+            expect_only_committed_payment(kafka, "refunds")
 
     assert cluster.brokers[confluent.leader(palisade, "orders")].stop(SIGTERM) == 0
     confluent.produce(palisade, "orders", [Record(index, 7, "k", "v") for index in range(4)])

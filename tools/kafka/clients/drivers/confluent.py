@@ -94,12 +94,19 @@ def decode(m: Any) -> Record:
 
 
 def read_log(bootstrap: str, topic: str, partitions: int = 1) -> list[Record]:
+    records = map(decode, read_messages(bootstrap, topic, partitions))
+    return sorted(records, key=lambda record: record.partition)
+
+
+def read_messages(bootstrap: str, topic: str, partitions: int = 1) -> list[Any]:
     """Reads each partition up to its present end, with a new consumer that needs no coordinator."""
-    records: list[Record] = []
+    messages: list[Any] = []
 
     def has_read_all() -> bool:
-        records.extend(decode(message) for message in consumer.consume(10_000, 0.05))
-        positions = {record.partition: record.offset + 1 for record in records}
+        for message in consumer.consume(10_000, 0.05):
+            assert message.error() is None, message.error()
+            messages.append(message)
+        positions = {message.partition(): message.offset() + 1 for message in messages}
         return all(positions.get(index, 0) >= end for index, end in enumerate(ends))
 
     settings = {"enable.auto.commit": False, "check.crcs": True}
@@ -108,7 +115,7 @@ def read_log(bootstrap: str, topic: str, partitions: int = 1) -> list[Record]:
         ends = [consumer.get_watermark_offsets(each, DEADLINE_S)[1] for each in assigned]
         consumer.assign(assigned)
         wait_until(f"{topic} is read to its end", has_read_all)
-    return sorted(records, key=lambda record: record.partition)
+    return messages
 
 
 def read_committed(bootstrap: str, topic: str, partitions: int = 1) -> list[Record]:
