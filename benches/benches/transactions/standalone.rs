@@ -83,18 +83,22 @@ async fn transaction_latency(
     median_us(latencies)
 }
 
-async fn fill(producer: &mut TransactionalProducer, partition: &Partition, has_aborts: bool) {
+/// The logs grow in turns. A log that is written first gets the blocks that an earlier workload has
+/// freed, and is read more slowly whatever it holds.
+async fn fill(producer: &mut TransactionalProducer, with_aborts: &Partition, without: &Partition) {
     let batch = batch_filling(BATCH_BYTES);
     for number in 0..batch_count() / READ_TRANSACTION_BATCHES {
-        let mut transaction = producer.begin();
-        for _ in 1..READ_TRANSACTION_BATCHES {
-            transaction.send(partition, batch.clone()).await.expect("free space");
-        }
-        transaction.append(partition, batch.clone()).await.expect("free space");
-        if has_aborts && number % 100 == 0 {
-            transaction.abort().await.expect("free space");
-        } else {
-            transaction.commit().await.expect("free space");
+        for (partition, is_aborted) in [(with_aborts, number % 100 == 0), (without, false)] {
+            let mut transaction = producer.begin();
+            for _ in 1..READ_TRANSACTION_BATCHES {
+                transaction.send(partition, batch.clone()).await.expect("free space");
+            }
+            transaction.append(partition, batch.clone()).await.expect("free space");
+            if is_aborted {
+                transaction.abort().await.expect("free space");
+            } else {
+                transaction.commit().await.expect("free space");
+            }
         }
     }
 }
@@ -151,8 +155,7 @@ pub(crate) fn measure(table: &mut RatioTable) {
     let work = "cold scan with 1 % of the transactions aborted";
     if is_wanted(work) {
         let [with_aborts, without] = ["aborts/0", "commits/0"].map(open);
-        block_on(fill(&mut producer, &with_aborts, true));
-        block_on(fill(&mut producer, &without, false));
+        block_on(fill(&mut producer, &with_aborts, &without));
         log.settle();
         table.alternate(
             row(work, "MB/s", "none aborted", Some(Goal::RelationAtLeast(0.9))),
