@@ -180,7 +180,7 @@ impl Partition {
         wait(self.0.read(read))
     }
 
-    /// Iterates over the records from `from` to the committed end.
+    /// Iterates over the records from `from` to the stable offset.
     #[must_use]
     pub fn records(&self, from: Offset) -> Records {
         Records(self.0.reader(from).into_records())

@@ -7,8 +7,8 @@ use palisade_engine_format::transaction::Aborts;
 use palisade_engine_format::{StoredBatch, Watermarks};
 use palisade_engine_store::{PayloadCheck, ReadBound, StoredRead};
 
-/// What a read does when it starts at the high watermark, where there are no committed records yet.
-/// A read that waits may also start at a record that is appended but not committed yet.
+/// What a read does when it starts at the end that its [`Isolation`] sets, where there are no
+/// records to return yet. A read that waits may also start at any record that is appended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Wait {
     /// Return at once, with no batches. This is the default.
@@ -55,11 +55,11 @@ pub struct Read {
     /// A soft limit on the bytes returned. The read stops before a batch that would exceed it, but
     /// always returns the first batch whole.
     pub bytes_max: usize,
-    /// Whether to wait for records if `from` is the high watermark.
+    /// Whether to wait for records if there are none to return yet.
     pub wait: Wait,
     /// Which checksums are verified for batches that come from disk.
     pub verification: Verification,
-    /// Whether the read must see every record that any owner acknowledged before it began.
+    /// Whether the read must be linearizable.
     pub freshness: Freshness,
 }
 
@@ -70,7 +70,8 @@ pub enum Freshness {
     /// change, but the owner may have newer ones. This is the default.
     #[default]
     Known,
-    /// A linearizable read, which sees every record acknowledged before it began.
+    /// A linearizable read, which sees every record acknowledged before it began, except those that
+    /// its [`Isolation`] hides.
     ///
     /// Only the owner can serve it. A replicated partition's owner first confirms its epoch with an
     /// ack quorum, like Raft's ReadIndex; under `fail-closed` it also checks its lease.
