@@ -16,6 +16,7 @@
 //! assert_eq!(second.offsets, [Some(Offset(7))]);
 //! let late = groups.commit("billing", first.generation, vec![(0, Offset(8))]).await;
 //! assert!(matches!(late, Err(GroupError::Fenced { .. })));
+//! # engine.close().await?;
 //! # Ok(())
 //! # }
 //! ```

@@ -95,6 +95,10 @@ pub use ticket::Ticket;
 /// last handle is dropped, counting [`Partition`] and [`Gate`] handles. Call
 /// [`close`](Engine::close) to learn whether that succeeded.
 ///
+/// A keyed state, a queue, groups and transactions each run a task that holds a handle too, and
+/// that ends shortly after they are dropped. If you use one, call `close` before you open the
+/// directory again or remove it.
+///
 /// # Examples
 ///
 /// Records survive a restart:

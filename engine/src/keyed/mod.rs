@@ -19,6 +19,7 @@
 //! state.write(rename.delete("topic/orders").put("topic/sales", "3")).await?;
 //!
 //! assert_eq!(state.scan("topic/").await?, [("topic/sales".into(), "3".into())]);
+//! # engine.close().await?;
 //! # Ok(())
 //! # }
 //! ```

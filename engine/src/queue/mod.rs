@@ -23,6 +23,7 @@
 //!     jobs.settle(vec![job.receipt], Settlement::Acknowledge).await?;
 //! }
 //! assert_eq!(jobs.stats().await?.ready, 0);
+//! # engine.close().await?;
 //! # Ok(())
 //! # }
 //! ```

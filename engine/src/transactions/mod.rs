@@ -27,6 +27,7 @@
 //!
 //! transaction.commit().await?; // returns once readers see it
 //! assert_eq!(invoices.records(Offset(0)).next().await.ok_or("closed")??.value(), "2.50 for tea");
+//! # engine.close().await?;
 //! # Ok(())
 //! # }
 //! ```
