@@ -45,6 +45,9 @@ pub(super) struct Call<'c> {
     pub(super) failed_epoch: u64,
     /// The number of refusals from owners that were elected since then.
     pub(super) refusals: u32,
+    /// How long a node last held the request before it answered `Unavailable`, as it does while it
+    /// waits for a transaction. Another attempt needs that much more of the deadline.
+    pub(super) held: Duration,
 }
 
 impl Call<'_> {
@@ -278,7 +281,8 @@ impl Call<'_> {
     }
 
     fn last_attempt_at(&self) -> Instant {
-        self.give_up_at() - LAST_ATTEMPT.min(self.nodes.config.deadline / 10)
+        let margin = LAST_ATTEMPT.min(self.nodes.config.deadline / 10);
+        self.give_up_at() - margin - self.held.min(OVERDUE_AFTER)
     }
 
     fn waited_ms(&self) -> u64 {

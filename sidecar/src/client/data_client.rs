@@ -623,6 +623,7 @@ impl DataClient {
             attempts: 0,
             failed_epoch: 0,
             refusals: 0,
+            held: Duration::ZERO,
         }
     }
 
@@ -670,11 +671,17 @@ impl DataClient {
         loop {
             let again = async {
                 let submitted = call.send(&make, (payload.clone(), 0)).await?;
+                let sent = Instant::now();
                 let last = match call.answer(submitted).await {
                     Ok((Reply::Data(Response::Failed(error)), _)) => ClientError::Data(error),
                     Ok(answer) => return Ok(Some(answer)),
                     Err(error) => error,
                 };
+                let is_unavailable =
+                    matches!(last, ClientError::Data(DataError::Unavailable { .. }));
+                if is_unavailable && wait.is_zero() {
+                    call.held = sent.elapsed();
+                }
                 if matches!(
                     last,
                     ClientError::Data(
