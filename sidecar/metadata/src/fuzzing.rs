@@ -39,6 +39,7 @@ pub fn data_frame(frame: &[u8]) {
     round_trip::<directory::PeerAnswer>(frame);
     round_trip::<pre_vote::PreVote>(frame);
     round_trip::<probe::ClientPorts>(frame);
+    round_trip::<probe::Reached>(frame);
 }
 
 /// Decodes a frame as each message between a node and a voter.

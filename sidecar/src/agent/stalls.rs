@@ -6,9 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use palisade_engine::engine::{Engine, ShardMetrics};
+use palisade_engine::engine::{Engine, PartitionStatus, ShardMetrics};
 use palisade_engine::id::PartitionId;
 use palisade_engine::io::clock::ClockReading;
+use palisade_sidecar_metadata::state::{KAFKA_GROUPS_STREAM, StreamRole};
 use tokio::sync::watch;
 
 use super::sync::lock;
@@ -27,34 +28,55 @@ pub(crate) struct Stalled {
     /// Whether the first shard's loop has stopped. A client looks up owners and learns the number
     /// of shards through that shard.
     pub(crate) is_cut_off: bool,
-    /// The replicas of `self-elect` partitions that cannot write. The node leaves them to their
+    /// The replicas of `self-elect` partitions that cannot serve. The node leaves them to their
     /// successors: it neither claims to serve them nor stands for election.
     pub(crate) yielded: BTreeSet<PartitionId>,
+}
+
+/// The partitions that a node yields although their shards work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Yields {
+    Nothing,
+    /// Those that store groups or transactions. Their owners have to call other owners.
+    Groups,
+    Everything,
 }
 
 /// The loop count of each shard, and when that count last changed.
 #[derive(Debug, Default)]
 struct ShardActivity(BTreeMap<usize, (u64, ClockReading)>);
 
+impl Yields {
+    fn includes(self, partition: &PartitionStatus) -> bool {
+        match self {
+            Yields::Nothing => false,
+            Yields::Groups => {
+                StreamRole::of(partition.id.stream.0) == StreamRole::Groups
+                    || partition.name.stream.as_str() == KAFKA_GROUPS_STREAM
+            }
+            Yields::Everything => true,
+        }
+    }
+}
+
 impl Stalls {
-    /// Finds the shards that have waited for longer than `limit`. A node that `gives_way` for
-    /// another reason yields all its partitions.
+    /// Finds the shards that have waited for longer than `limit`, and the partitions to yield.
     pub(crate) fn check(
         &self,
         engine: &Engine,
-        gives_way: bool,
+        yields: Yields,
         now: ClockReading,
         limit: Duration,
     ) {
         let mut activity = lock(&self.activity);
         let shards = activity.check(&engine.metrics().shards, now, limit);
         let is_cut_off = activity.is_stalled(0, now, limit);
-        let is_total = is_cut_off || gives_way;
+        let yields = if is_cut_off { Yields::Everything } else { yields };
         let mut yielded = BTreeSet::new();
-        if is_total || !shards.is_empty() {
+        if yields != Yields::Nothing || !shards.is_empty() {
             let electing = engine.partitions().into_iter().filter(|it| !it.successors.is_empty());
-            let stalled = electing.filter(|it| is_total || shards.contains(&it.shard.0));
-            yielded.extend(stalled.map(|it| it.id));
+            let unable = electing.filter(|it| yields.includes(it) || shards.contains(&it.shard.0));
+            yielded.extend(unable.map(|it| it.id));
         }
         self.latest.send_replace(Arc::new(Stalled { shards, is_cut_off, yielded }));
     }

@@ -2,9 +2,9 @@
 //!
 //! A [`Probe`] is the first frame of a connection, and gets a [`ProbeAnswer`]. The prober then
 //! sends a frame of [`PADDING_BYTES`], which is sent back. From version 16 on, [`ClientPorts`]
-//! follows.
+//! follows, and from version 17 on, [`Reached`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -37,3 +37,7 @@ pub struct ClientPorts {
     /// Whether the probed node can connect to each of the prober's addresses.
     pub reaches_yours: BTreeMap<String, bool>,
 }
+
+/// The neighbours whose last probe by the probed node has succeeded.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Reached(pub BTreeSet<u32>);

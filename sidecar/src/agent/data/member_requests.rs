@@ -5,7 +5,7 @@ use palisade_sidecar_metadata::wire::frame::MESSAGE_BYTES_MAX;
 use palisade_sidecar_metadata::wire::pre_vote::PreVote;
 use palisade_sidecar_metadata::wire::probe::{PADDING_BYTES, Probe, ProbeAnswer};
 use palisade_sidecar_metadata::wire::session::PartitionKey;
-use palisade_sidecar_metadata::wire::version::{VERSION_15, VERSION_16};
+use palisade_sidecar_metadata::wire::version::{VERSION_15, VERSION_16, VERSION_17};
 use palisade_sidecar_metadata::wire::{WireError, decode_as, encode_as};
 
 use super::server::ConnectionError;
@@ -56,7 +56,9 @@ async fn answer_probe(
     let padding = connection.receive_up_to(PADDING_BYTES).await?.ok_or(WireError::Closed)?;
     connection.send(vec![padding]).await?;
     let ports = health.client_ports().announce_to(from);
-    Ok(connection.send(vec![encode_as(VERSION_16, &ports).into()]).await?)
+    connection.send(vec![encode_as(VERSION_16, &ports).into()]).await?;
+    let reached = health.reachability().reached();
+    Ok(connection.send(vec![encode_as(VERSION_17, &reached).into()]).await?)
 }
 
 async fn answer_pre_vote(

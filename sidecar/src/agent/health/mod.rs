@@ -43,6 +43,7 @@ use super::context::NodeContext;
 use super::disk_usage::FREE_PERCENT_MIN;
 use super::peers::PeerTable;
 use super::session::quorum_view::QuorumView;
+use super::stalls::Yields;
 use crate::agent::load::LoadMeter;
 
 /// A node reports at each renewal, but no more often than this.
@@ -186,7 +187,14 @@ async fn keep_checking_stalls(monitor: &HealthMonitor) {
             || reachability.is_unreachable()
             || monitor.health.report().is_client_port_blocked
             || (disk >= DiskCondition::Full && reachability.has_writable_neighbour());
-        context.stalls().check(engine, gives_way, now, limit);
+        let yields = if gives_way {
+            Yields::Everything
+        } else if reachability.lacks_link() {
+            Yields::Groups
+        } else {
+            Yields::Nothing
+        };
+        context.stalls().check(engine, yields, now, limit);
     }
 }
 

@@ -9,9 +9,11 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use palisade_sidecar_metadata::wire::frame::{
     HELLO_BYTES_MAX, RENEWAL_BYTES_MAX, read_frame, send_encoded,
 };
-use palisade_sidecar_metadata::wire::probe::{ClientPorts, PADDING_BYTES, Probe, ProbeAnswer};
+use palisade_sidecar_metadata::wire::probe::{
+    ClientPorts, PADDING_BYTES, Probe, ProbeAnswer, Reached,
+};
 use palisade_sidecar_metadata::wire::session::Peer;
-use palisade_sidecar_metadata::wire::version::{VERSION_15, VERSION_16};
+use palisade_sidecar_metadata::wire::version::{VERSION_15, VERSION_16, VERSION_17};
 use palisade_sidecar_metadata::wire::{WIRE_VERSION, WireError, decode_as, encode_as};
 use tokio::time::{sleep, timeout};
 
@@ -60,12 +62,14 @@ fn neighbours(peers: &Peers, own: u32) -> Vec<Peer> {
 async fn keep_probing(context: &NodeContext, health: &Health, peer: &Peer, request: Probe) {
     loop {
         let answer = OnceLock::new();
-        let ports = probe(context, &peer.name, || attempt(context, peer, request, &answer)).await;
-        let is_reached = ports.is_some();
-        health.client_ports().learn(peer.node, ports.unwrap_or_default());
+        let found = probe(context, &peer.name, || attempt(context, peer, request, &answer)).await;
+        let is_reached = found.is_some();
+        let (ports, reached) = found.unwrap_or_default();
+        health.client_ports().learn(peer.node, ports);
         if health.reachability().record(peer.node, is_reached, answer.into_inner()) {
             health.request_report();
         }
+        health.reachability().learn(peer.node, reached);
         if is_reached {
             sleep(context.timings().unresponsive() / 3).await;
         }
@@ -118,24 +122,25 @@ async fn attempt(
     peer: &Peer,
     request: Probe,
     answer: &OnceLock<ProbeAnswer>,
-) -> Result<ClientPorts, WireError> {
+) -> Result<(ClientPorts, Reached), WireError> {
     let mut stream = context.connector().connect(&peer.address).await?;
     stream.check_server(&peer.name)?;
     send_encoded(&mut stream, &encode_as(VERSION_15, &request)).await?;
     let frame = read_frame(&mut stream, HELLO_BYTES_MAX).await?.ok_or(WireError::Closed)?;
     // An earlier release refuses the version, which shows that it is reachable.
     if frame.first() == Some(&WIRE_VERSION) {
-        return Ok(ClientPorts::default());
+        return Ok(Default::default());
     }
     let decoded = decode_as(VERSION_15, &frame)?;
     answer.get_or_init(|| decoded);
     send_encoded(&mut stream, &[0; PADDING_BYTES]).await?;
     read_frame(&mut stream, PADDING_BYTES).await?.ok_or(WireError::Closed)?;
-    // Release 0.3.0 closes the connection here.
-    match read_frame(&mut stream, RENEWAL_BYTES_MAX).await? {
-        Some(frame) => decode_as(VERSION_16, &frame),
-        None => Ok(ClientPorts::default()),
-    }
+    // An earlier release closes the connection before the first message that it does not know.
+    let ports = read_frame(&mut stream, RENEWAL_BYTES_MAX).await?;
+    let ports = ports.map(|frame| decode_as(VERSION_16, &frame)).transpose()?;
+    let reached = read_frame(&mut stream, HELLO_BYTES_MAX).await?;
+    let reached = reached.map(|frame| decode_as(VERSION_17, &frame)).transpose()?;
+    Ok((ports.unwrap_or_default(), reached.unwrap_or_default()))
 }
 
 #[cfg(test)]

@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
-use palisade_sidecar_metadata::wire::probe::ProbeAnswer;
+use palisade_sidecar_metadata::wire::probe::{ProbeAnswer, Reached};
 
 use crate::agent::sync::lock;
 
 /// One complaint may stem from before this node has started.
 const COMPLAINTS_MIN: u32 = 2;
+/// After one failure, the other node may have just stopped or started.
+const LINK_FAILURES_MIN: u32 = 2;
 
 #[derive(Debug, Default)]
 pub(crate) struct Reachability(Mutex<BTreeMap<u32, Neighbour>>);
@@ -26,6 +28,10 @@ struct Neighbour {
     had_probed: bool,
     /// Whether the last probe has failed although the neighbour is running.
     is_running_unreached: bool,
+    /// The nodes that the neighbour reaches, according to the last probe.
+    reaches: Reached,
+    /// The number of probes in a row that have failed although another neighbour reaches this one.
+    link_failures: u32,
 }
 
 impl Neighbour {
@@ -50,6 +56,8 @@ impl Reachability {
         // A neighbour may have stopped just after its last probe, so one failure proves nothing.
         let is_running_unreached =
             !is_reached && !before.is_reached && (before.has_probed || answer.is_some());
+        let is_link_broken =
+            !is_reached && neighbours.values().any(|it| it.reaches.0.contains(&node));
         let now = Neighbour {
             is_reached,
             answer,
@@ -57,9 +65,25 @@ impl Reachability {
             has_probed: false,
             had_probed: before.has_probed,
             is_running_unreached,
+            reaches: Reached::default(),
+            link_failures: if is_link_broken { before.link_failures.saturating_add(1) } else { 0 },
         };
         neighbours.insert(node, now);
         before.is_reached != is_reached
+    }
+
+    /// Adds the nodes that a neighbour reaches to the record of its last probe.
+    pub(super) fn learn(&self, node: u32, reached: Reached) {
+        lock(&self.0).entry(node).or_default().reaches = reached;
+    }
+
+    pub(crate) fn reached(&self) -> Reached {
+        Reached(lock(&self.0).iter().filter(|it| it.1.is_reached).map(|it| *it.0).collect())
+    }
+
+    /// Returns whether this node cannot reach a neighbour that another neighbour reaches.
+    pub(super) fn lacks_link(&self) -> bool {
+        lock(&self.0).values().any(|it| it.link_failures >= LINK_FAILURES_MIN)
     }
 
     /// Notes a neighbour's probe, and returns whether this node's own probes of it succeed.
@@ -142,6 +166,23 @@ mod tests {
         assert!(!after_failure(1, true));
         assert!(!after_failure(2, false));
         assert!(after_failure(2, true));
+    }
+
+    #[test]
+    fn link_is_broken_only_while_another_neighbour_reaches_its_other_end() {
+        let reachability = Reachability::default();
+        let after = |is_reached: bool, reached_by_other: &[u32]| {
+            reachability.record(1, true, None);
+            reachability.learn(1, Reached(reached_by_other.iter().copied().collect()));
+            reachability.record(2, is_reached, None);
+            reachability.lacks_link()
+        };
+
+        assert!(!after(false, &[2]), "it may have just stopped");
+        assert!(!after(false, &[]));
+        assert!(!after(false, &[2]), "it may have just started");
+        assert!(after(false, &[2]));
+        assert!(!after(true, &[2]));
     }
 
     #[test]
