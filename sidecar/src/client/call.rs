@@ -16,9 +16,9 @@ use super::retry::{self, Next, Repeat};
 
 /// How long the lookup of an unknown stream is retried, in case the stream was just created.
 const UNKNOWN_STREAM_WAIT: Duration = Duration::from_secs(1);
-/// When a response is this late, the client checks whether another node has become the owner.
+/// When a connection or a response is this late, the client looks for another owner.
 const OVERDUE_AFTER: Duration = Duration::from_secs(1);
-/// How often the client repeats that check while the response is outstanding.
+/// How often the client repeats that lookup while it waits.
 const OWNER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The initial pause between attempts while a new owner activates its epoch. It grows with the
 /// number of refusals.
@@ -46,7 +46,7 @@ pub(super) struct Call<'c> {
     /// The number of refusals from owners that were elected since then.
     pub(super) refusals: u32,
     /// How long a node last held the request before it answered `Unavailable`, as it does while it
-    /// waits for a transaction. Another attempt needs that much more of the deadline.
+    /// waits for a transaction. Another attempt there needs that much more of the deadline.
     pub(super) held: Duration,
 }
 
@@ -82,10 +82,18 @@ impl Call<'_> {
             Some(owner) => owner,
             None => self.find_owner().await?,
         };
-        let (connection, slot) = if self.wait.is_zero() {
-            (self.nodes.connection(&owner.address, owner.key).await?, None)
-        } else {
-            self.nodes.long_poll_connection(&owner.address, owner.key).await?
+        let connecting = async {
+            if self.wait.is_zero() {
+                Ok((self.nodes.connection(&owner.address, owner.key).await?, None))
+            } else {
+                self.nodes.long_poll_connection(&owner.address, owner.key).await
+            }
+        };
+        // Calls take turns at connecting, so a silent node can outlast the deadline of each.
+        let (connection, slot) = tokio::select! {
+            biased;
+            connected = connecting => connected?,
+            () = async { self.owner_replaced(&owner.address).await } => return Err(closed()),
         };
         let request = connection.adapt(make(owner.key));
         if !connection.understands(&request, payload.1) {
@@ -108,6 +116,24 @@ impl Call<'_> {
             let owner = self.nodes.owner(stream, partition);
             owner.ok_or_else(|| self.not_served(&"the partition has no owner"))
         })
+    }
+
+    /// Waits until the node at `address` is overdue, and another node owns the partition.
+    #[inline(never)]
+    fn owner_replaced<'a>(&'a self, address: &'a str) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            sleep(OVERDUE_AFTER).await;
+            while !self.finds_other_owner(address).await {
+                sleep(OWNER_CHECK_INTERVAL).await;
+            }
+        })
+    }
+
+    async fn finds_other_owner(&self, address: &str) -> bool {
+        if let Err(error) = self.search().await {
+            tracing::debug!(%error, self.stream, "the owner lookup failed");
+        }
+        self.nodes.owner(self.stream, self.partition).is_some_and(|it| it.address != address)
     }
 
     /// Waits for the response until the deadline, or until another node owns the partition. The
@@ -139,15 +165,12 @@ impl Call<'_> {
             if now < due_at && !submitted.is_node_silent() {
                 continue;
             }
+            let address = submitted.address().to_owned();
             tokio::select! {
                 answer = submitted.answer() => return answer,
-                searched = self.search() => if let Err(error) = searched {
-                    tracing::debug!(%error, self.stream, "the owner lookup failed");
+                is_replaced = self.finds_other_owner(&address) => if is_replaced {
+                    return Err(submitted.unknown());
                 }
-            }
-            let owner = self.nodes.owner(self.stream, self.partition);
-            if owner.is_some_and(|owner| owner.address != submitted.address()) {
-                return Err(submitted.unknown());
             }
         }
     }
@@ -177,7 +200,15 @@ impl Call<'_> {
                     () = self.nodes.newer_owner(self.stream, self.partition, known) => Ok(()),
                 }
             }
-            Next::FindOwner => self.pause_and_search(&last).await.map(|_searched| ()),
+            Next::FindOwner => {
+                let known = self.known_epoch();
+                self.pause_and_search(&last).await?;
+                let answered_at = Instant::now() + self.held.min(OVERDUE_AFTER);
+                if self.known_epoch() == known && answered_at > self.last_attempt_at() {
+                    return Err(self.timed_out(&last));
+                }
+                Ok(())
+            }
             Next::AwaitMajority => match self.pause_and_search(&last).await {
                 // The node's refusal is more informative than a timeout.
                 Err(ClientError::NotServed { .. }) => Err(last),
@@ -281,8 +312,7 @@ impl Call<'_> {
     }
 
     fn last_attempt_at(&self) -> Instant {
-        let margin = LAST_ATTEMPT.min(self.nodes.config.deadline / 10);
-        self.give_up_at() - margin - self.held.min(OVERDUE_AFTER)
+        self.give_up_at() - LAST_ATTEMPT.min(self.nodes.config.deadline / 10)
     }
 
     fn waited_ms(&self) -> u64 {

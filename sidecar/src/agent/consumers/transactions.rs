@@ -197,6 +197,7 @@ impl NodeTransactions {
     }
 
     fn remote_failed(&self, error: ClientError) -> DataError {
+        tracing::debug!(%error, "a call about a transaction has failed");
         if let ClientError::StreamReplaced { .. } = error {
             // That client would never reach the stream that has the name now.
             self.host.remote.disconnect();
