@@ -156,6 +156,7 @@ def test_application_moves_in_and_out_again(cluster: Cluster, tmp_path: Path) ->
         commit(palisade, "invoices", "invoices", 7)
         pay(palisade, "refunds")
         confluent.result(old.delete_topics(["orders"]))
+        wait_until("its offsets are gone", lambda: not confluent.committed_offsets(old, "orders"))
 
         with mirror_maker(file, kafka, cluster, "palisade->kafka"):
             for topic in "orders", "invoices":
