@@ -9,7 +9,7 @@ use std::time::Duration;
 use palisade_engine::engine::{Engine, PartitionStatus, ShardMetrics};
 use palisade_engine::id::PartitionId;
 use palisade_engine::io::clock::ClockReading;
-use palisade_sidecar_metadata::state::{KAFKA_GROUPS_STREAM, StreamRole};
+use palisade_sidecar_metadata::state::stores_groups;
 use tokio::sync::watch;
 
 use super::sync::lock;
@@ -34,11 +34,12 @@ pub(crate) struct Stalled {
 }
 
 /// The partitions that a node yields although their shards work.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Yields {
     Nothing,
-    /// Those that store groups or transactions. Their owners have to call other owners.
-    Groups,
+    /// Those that store groups or transactions, whose owners have to call other owners. One of
+    /// these nodes must be a successor, or else every replica could yield.
+    GroupsTo(BTreeSet<u32>),
     Everything,
 }
 
@@ -47,12 +48,12 @@ pub(crate) enum Yields {
 struct ShardActivity(BTreeMap<usize, (u64, ClockReading)>);
 
 impl Yields {
-    fn includes(self, partition: &PartitionStatus) -> bool {
+    fn includes(&self, partition: &PartitionStatus) -> bool {
         match self {
             Yields::Nothing => false,
-            Yields::Groups => {
-                StreamRole::of(partition.id.stream.0) == StreamRole::Groups
-                    || partition.name.stream.as_str() == KAFKA_GROUPS_STREAM
+            Yields::GroupsTo(nodes) => {
+                stores_groups(partition.id.stream.0, partition.name.stream.as_str())
+                    && partition.successors.iter().any(|it| nodes.contains(&it.get()))
             }
             Yields::Everything => true,
         }

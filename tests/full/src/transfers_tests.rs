@@ -59,6 +59,34 @@ fn transactions_go_on_beside_a_broken_link_with_and_without_the_majority() {
     }
 }
 
+/// Only one of the five nodes has all of its links, and some coordinators have no replica there.
+#[test]
+fn coordinators_stay_in_service_if_each_of_their_replicas_lacks_a_link() {
+    let script = simulation().nodes(5).script(async |cluster| {
+        let start = async |id: u32| {
+            TransactionClient::start(node::new_client(cluster), &format!("teller-{id}")).await
+        };
+        start(0).await?;
+        sleep(WAIT / 4).await;
+        // A surviving voter would still name the owners.
+        for voter in 1..=3 {
+            cluster.inject(Fault::Kill, Member::Voter(voter)).await;
+        }
+
+        for node in 1..=3 {
+            cluster.cut(Member::Node(node), Member::Node(5));
+        }
+        sleep(WAIT / 2).await;
+
+        for id in 0..32 {
+            start(id).await?;
+        }
+        Ok(())
+    });
+
+    assert_eq!(script.run_seed(1).violations, []);
+}
+
 /// A node's calls to other owners have such a deadline, if they wait for each other's attempts.
 #[test]
 fn client_finds_the_successor_although_its_deadline_ends_before_an_attempt_to_connect() {

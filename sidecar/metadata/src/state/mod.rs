@@ -86,7 +86,9 @@ pub use queues::{
     GROUPS_SUFFIX, KAFKA_GROUPS_STREAM, LETTERS_PARTITION, NewStream, QueueConfig, StreamRole,
 };
 pub use refusal::Refusal;
-pub use replication::{OPEN_SETS_MAX, Replication, ReplicationChange, SetChange, SetStep};
+pub use replication::{
+    OPEN_SETS_MAX, Replication, ReplicationChange, SetChange, SetStep, stores_groups,
+};
 #[doc(hidden)]
 pub use safeguards::{Adoption, SafeguardChange, SafeguardCommand};
 pub use setting::{ADMISSION, CANARY_INTERVAL, MANUAL, SETTINGS, Setting};

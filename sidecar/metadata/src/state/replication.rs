@@ -67,12 +67,19 @@ pub enum SetStep {
     FallBack(ReplicaSet),
 }
 
+/// Returns whether a stream holds the positions or the coordinators of groups.
+#[doc(hidden)]
+#[must_use]
+pub fn stores_groups(uuid: u128, name: &str) -> bool {
+    StreamRole::of(uuid) == StreamRole::Groups || name == KAFKA_GROUPS_STREAM
+}
+
 impl Stream {
-    /// Returns whether the stream holds the positions or the coordinators of groups.
+    /// See [`stores_groups`].
     #[doc(hidden)]
     #[must_use]
     pub fn stores_groups(&self) -> bool {
-        self.role() == StreamRole::Groups || self.name == KAFKA_GROUPS_STREAM
+        stores_groups(self.uuid.as_u128(), &self.name)
     }
 
     pub(super) fn has_majority_quorum(&self) -> bool {

@@ -38,6 +38,11 @@ pub struct ClientPorts {
     pub reaches_yours: BTreeMap<String, bool>,
 }
 
-/// The neighbours whose last probe by the probed node has succeeded.
+/// What the probed node's own probes have shown.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Reached(pub BTreeSet<u32>);
+pub struct Reached {
+    /// The neighbours whose last probe has succeeded.
+    pub nodes: BTreeSet<u32>,
+    /// Whether the node reaches each neighbour that another neighbour reaches.
+    pub has_all_links: bool,
+}

@@ -189,10 +189,10 @@ async fn keep_checking_stalls(monitor: &HealthMonitor) {
             || (disk >= DiskCondition::Full && reachability.has_writable_neighbour());
         let yields = if gives_way {
             Yields::Everything
-        } else if reachability.lacks_link() {
-            Yields::Groups
-        } else {
+        } else if reachability.reached().has_all_links {
             Yields::Nothing
+        } else {
+            Yields::GroupsTo(reachability.fully_linked())
         };
         context.stalls().check(engine, yields, now, limit);
     }

@@ -57,7 +57,7 @@ impl Reachability {
         let is_running_unreached =
             !is_reached && !before.is_reached && (before.has_probed || answer.is_some());
         let is_link_broken =
-            !is_reached && neighbours.values().any(|it| it.reaches.0.contains(&node));
+            !is_reached && neighbours.values().any(|it| it.reaches.nodes.contains(&node));
         let now = Neighbour {
             is_reached,
             answer,
@@ -78,12 +78,16 @@ impl Reachability {
     }
 
     pub(crate) fn reached(&self) -> Reached {
-        Reached(lock(&self.0).iter().filter(|it| it.1.is_reached).map(|it| *it.0).collect())
+        let neighbours = lock(&self.0);
+        Reached {
+            nodes: neighbours.iter().filter(|it| it.1.is_reached).map(|it| *it.0).collect(),
+            has_all_links: neighbours.values().all(|it| it.link_failures < LINK_FAILURES_MIN),
+        }
     }
 
-    /// Returns whether this node cannot reach a neighbour that another neighbour reaches.
-    pub(super) fn lacks_link(&self) -> bool {
-        lock(&self.0).values().any(|it| it.link_failures >= LINK_FAILURES_MIN)
+    /// Returns the neighbours that have all of their links.
+    pub(super) fn fully_linked(&self) -> BTreeSet<u32> {
+        lock(&self.0).iter().filter(|it| it.1.reaches.has_all_links).map(|it| *it.0).collect()
     }
 
     /// Notes a neighbour's probe, and returns whether this node's own probes of it succeed.
@@ -173,9 +177,10 @@ mod tests {
         let reachability = Reachability::default();
         let after = |is_reached: bool, reached_by_other: &[u32]| {
             reachability.record(1, true, None);
-            reachability.learn(1, Reached(reached_by_other.iter().copied().collect()));
+            let nodes = reached_by_other.iter().copied().collect();
+            reachability.learn(1, Reached { nodes, has_all_links: true });
             reachability.record(2, is_reached, None);
-            reachability.lacks_link()
+            !reachability.reached().has_all_links
         };
 
         assert!(!after(false, &[2]), "it may have just stopped");
