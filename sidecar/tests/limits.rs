@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures_util::stream::{self, StreamExt};
 use palisade_sidecar::role::{Answer, MetadataRole, Timings};
 use palisade_sidecar::state::{Command, NODES_MAX, PARTITIONS_MAX, Refusal, STREAMS_MAX};
+use palisade_test_host::sweep::Sweep;
 
 use crate::harness::{TIMEOUT, Voters, create, register};
 
@@ -50,14 +51,19 @@ async fn assert_refused(voter: &MetadataRole, command: Command, limit: &str, val
 #[test]
 fn full_cluster_refuses_one_more_partition_stream_and_node() {
     under_memory_cap(async |voter| {
-        let each = u32::try_from(PARTITIONS_MAX / STREAMS_MAX).unwrap();
-        admit_all(voter, (0..NODES_MAX).map(|it| register(&format!("n{it}"), 1)), 512).await;
-        admit_all(voter, (1..STREAMS_MAX).map(|it| create(&format!("s{it}"), each)), 512).await;
+        // The sample reaches only the limit on partitions.
+        let is_full = Sweep::chosen() == Sweep::Full;
+        let (nodes, streams) = if is_full { (NODES_MAX, STREAMS_MAX) } else { (100, 100) };
+        let each = u32::try_from(PARTITIONS_MAX / streams).unwrap();
+        admit_all(voter, (0..nodes).map(|it| register(&format!("n{it}"), 1)), 512).await;
+        admit_all(voter, (1..streams).map(|it| create(&format!("s{it}"), each)), 512).await;
 
         assert_refused(voter, create("last", each + 1), "partitions", PARTITIONS_MAX).await;
         admit_all(voter, [create("last", each), register("n0", 2)].into_iter(), 1).await;
-        assert_refused(voter, create("more", 1), "streams", STREAMS_MAX).await;
-        assert_refused(voter, register("more", 1), "nodes", NODES_MAX).await;
+        if is_full {
+            assert_refused(voter, create("more", 1), "streams", STREAMS_MAX).await;
+            assert_refused(voter, register("more", 1), "nodes", NODES_MAX).await;
+        }
 
         assert_eq!(voter.view().partition_count(), PARTITIONS_MAX);
     });

@@ -17,7 +17,7 @@ use palisade_engine::{
     AppendOptions, Engine, Partition, Read, Record, RecordBatch, Setting, Subscription,
 };
 use palisade_tests::world::name;
-use palisade_tests::{FailureContext, SimulatedWorld, SlowPartitions, World};
+use palisade_tests::{FailureContext, SimulatedWorld, SlowPartitions, Sweep, World};
 
 use crate::world::seed_range;
 
@@ -321,7 +321,7 @@ impl Run {
 
 #[test]
 fn every_call_ends_beside_bad_neighbours() {
-    for seed in seed_range(0..12) {
+    for seed in seed_range(Sweep::chosen().seeds(0..12)) {
         let mut run = Run::new(seed);
         for number in 0..6 {
             let step = one_of(&mut run.random, &STEPS);

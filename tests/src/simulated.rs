@@ -20,7 +20,7 @@ use palisade_engine::io::simulated::{
 use palisade_engine::replica::rules::Rules;
 use palisade_engine::{Engine, EngineConfig};
 
-use crate::sweep::Sweep;
+use crate::Sweep;
 use crate::world::{World, small_segments};
 
 /// The data directory on every simulated machine.

@@ -12,7 +12,7 @@ use palisade_tests::log::read_log;
 use palisade_tests::simulated::seed_range;
 use palisade_tests::world::name;
 use palisade_tests::{
-    Crash, FailureContext, RealWorld, SimulatedWorld, SlowPartitions, World, batch, crash_in,
+    Crash, FailureContext, RealWorld, SimulatedWorld, SlowPartitions, Sweep, World, batch, crash_in,
 };
 
 use crate::TARGET;
@@ -274,7 +274,7 @@ fn large_files_are_given_up_without_traffic_or_when_space_is_short() {
 
 #[test]
 fn random_appends_reads_changes_and_crashes_lose_nothing() {
-    for seed in seed_range(0..12) {
+    for seed in seed_range(Sweep::chosen().seeds(0..12)) {
         let _name = FailureContext::new(format!("seed {seed}"));
         let world = SimulatedWorld::new(seed);
         let mut random = fastrand::Rng::with_seed(seed);

@@ -1,4 +1,5 @@
-//! What tests need from the real machine. This crate must not depend on Palisade.
+//! What tests need from the real machine and their environment. This crate must not depend on
+//! Palisade.
 #![expect(clippy::missing_panics_doc, reason = "a harness fails its test by panicking")]
 
 use std::fs;
@@ -6,6 +7,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 pub mod mounted;
+pub mod sweep;
 
 /// Reports that this machine cannot run a test, or a part of one. `.ci/run` prints the reasons.
 pub fn skipped(reason: &str) {

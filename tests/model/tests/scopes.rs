@@ -1,6 +1,7 @@
 //! Small scopes of the protocol model: clean with every rule, and broken without each one.
 
 use palisade_model::{Mutation, Outcome, Scope, ScopeError, Violation, explore};
+use palisade_test_host::sweep::Sweep;
 
 const PRE_VOTES: &str = "4w2 terms=1 appends=0 self-elections=2 pre-votes=1";
 
@@ -56,11 +57,14 @@ fn elections_crashes_and_changes_of_set_break_no_invariant() {
         "3w2 self-elections=1 appends=0",
         "3w2 reads=1",
         "3w2 terms=1 self-elections=2 pre-votes=1",
-        PRE_VOTES,
         "shrink terms=3 appends=0 pushes=1 withdrawals=1",
         "new-follower-disk wipes=1",
     ] {
         assert_eq!(violation(scope, None), None, "{scope}");
+    }
+    // Four replicas have four times as many states as those scopes together.
+    if Sweep::chosen() == Sweep::Full {
+        assert_eq!(violation(PRE_VOTES, None), None);
     }
 }
 

@@ -30,6 +30,7 @@ use std::sync::Mutex;
 use std::thread;
 
 use palisade_tests::FailureContext;
+use palisade_tests::Sweep;
 
 use self::machine::Machine;
 use self::run::{Coverage, Run};
@@ -90,9 +91,10 @@ fn compacted_logs_match_their_model_beside_the_other_users() {
 
 #[test]
 fn backups_beside_the_other_users_are_restored() {
-    for seed in seed_range(0..12) {
+    let seeds = seed_range(Sweep::chosen().seeds(0..12));
+    for seed in seeds.clone() {
         let _context = FailureContext::new(format!("seed {seed}"));
-        let run = Run::new(seed, Machine::simulated(seed), seed_range(0..12).count() == 1);
+        let run = Run::new(seed, Machine::simulated(seed), seeds.clone().count() == 1);
         let run = if seed.is_multiple_of(2) { run.with_compacted_logs() } else { run };
         run.with_backups().complete();
     }

@@ -6,18 +6,20 @@ use std::sync::Arc;
 use palisade_engine::compaction::Compaction;
 use palisade_engine::{AppendOptions, Offset, Record, RecordBatch, Setting};
 use palisade_object_store::{ObjectStore, SimulatedStore};
+use palisade_test_host::sweep::Sweep;
 
 use super::Fixture;
 use crate::Archive;
 use crate::object_sizes::ObjectSizes;
 
 #[tokio::test]
-async fn thousandth_backup_costs_what_the_tenth_did() {
+async fn late_backup_costs_what_the_tenth_did() {
+    let total = if Sweep::chosen() == Sweep::Full { 1000 } else { 200 };
     let store = Arc::new(SimulatedStore::new(1));
     let it = Fixture { archive: Archive::in_store(store.clone()), ..Fixture::new() };
     let mut costs = Vec::new();
 
-    for backups in [10, 990] {
+    for backups in [10, total - 10] {
         for _ in 0..backups {
             it.append("s", 1).await;
             it.save().await;
@@ -31,7 +33,7 @@ async fn thousandth_backup_costs_what_the_tenth_did() {
     }
 
     assert_eq!((costs[0], costs[0].0), (costs[1], 1));
-    assert_eq!(it.restore("s").await.unwrap().watermarks().committed, Offset(1002));
+    assert_eq!(it.restore("s").await.unwrap().watermarks().committed, Offset(total + 2));
 }
 
 #[tokio::test]

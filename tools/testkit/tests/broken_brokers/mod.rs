@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use palisade_sidecar::types::Policy;
 use palisade_sidecar::{NodeAgent, NodeConfig};
+use palisade_test_host::sweep::Sweep;
 use palisade_testkit::{Check, Error, Failure, Simulation};
 
 use self::log::BrokenLog;
@@ -42,7 +43,7 @@ fn simulation(mistake: Mistake) -> Simulation {
 
 #[test]
 fn each_mistake_is_caught_within_100_seeds_and_half_of_them_within_10() {
-    let seeds_needed = Mistake::ALL.map(|(mistake, expected)| {
+    let seeds_needed = Sweep::chosen().cases(Mistake::ALL).map(|(mistake, expected)| {
         let simulation = simulation(mistake);
         let mut reports = (0..100).map(|seed| simulation.run_seed(seed));
         let report = reports.find(|it| !it.violations.is_empty());
@@ -52,17 +53,19 @@ fn each_mistake_is_caught_within_100_seeds_and_half_of_them_within_10() {
         report.seed + 1
     });
 
-    assert!(seeds_needed.iter().filter(|seeds| **seeds <= 10).count() * 2 >= Mistake::ALL.len());
+    let (quick, slow): (Vec<_>, Vec<_>) = seeds_needed.partition(|seeds| *seeds <= 10);
+    assert!(quick.len() >= slow.len(), "{quick:?}, {slow:?}");
 }
 
 #[test]
 fn broker_without_a_mistake_passes_on_two_partitions() {
-    simulation(Mistake::None).partitions(2, PipelinedClient).run(0..6).unwrap();
+    let seeds = Sweep::chosen().seeds(0..6);
+    simulation(Mistake::None).partitions(2, PipelinedClient).run(seeds).unwrap();
 }
 
 #[test]
 fn failure_is_shrunk_and_names_the_wrong_answer_and_the_replay() {
-    let failure = simulation(Mistake::RefusesAfterTimeout).run(0..100).map(drop).unwrap_err();
+    let failure = simulation(Mistake::RefusesAfterAnyError).run(0..100).map(drop).unwrap_err();
 
     let text = failure.to_string();
     assert_eq!(failure.report.violations[0].check, Check::Safety);
