@@ -95,6 +95,9 @@ pub enum Renewal {
     KeepSession,
     /// The end of a transaction fences its late requests.
     NewSession,
+    /// Like `NewSession`, but a transaction without participants cannot commit, as in Kafka. Java's
+    /// producer can send its commit ahead of its records, and must then not be told of a success.
+    NewSessionUnlessEmpty,
 }
 
 /// The answer to a request to end a transaction.
@@ -215,12 +218,17 @@ impl Record {
             _ if session != self.session => return Err(TransactionError::Fenced),
             (_, Phase::Idle, Renewal::KeepSession) => return Err(TransactionError::NotOpen),
             (_, Phase::Ending(decision) | Phase::Ended(decision), Renewal::KeepSession) => decision,
+            (_, phase, Renewal::NewSessionUnlessEmpty)
+                if phase != Phase::Open && wanted == Decision::Commit =>
+            {
+                return Err(TransactionError::NotOpen);
+            }
             // A transaction that has not begun here ends too, so that a late request cannot.
             _ => {
                 if self.phase == Phase::Open {
                     self.phase = Phase::Ending(wanted);
                 }
-                if renewal == Renewal::NewSession {
+                if renewal != Renewal::KeepSession {
                     self.advance(moment);
                     self.previous = Some((session, Succession::Decided(wanted)));
                 }

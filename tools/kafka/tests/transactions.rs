@@ -256,6 +256,21 @@ fn partition_outside_the_transaction_and_bad_requests_are_refused() {
     assert_eq!(read(&mut client, 1, 0), (vec![], 0));
 }
 
+// Java's producer can send its commit ahead of its only batch.
+#[test]
+fn empty_transaction_can_abort_but_not_commit() {
+    let (_broker, mut client) = start_broker();
+    let first = Session::start(&mut client, KIP_890);
+    assert_eq!(first.end(&mut client, true), Err(INVALID_STATE));
+    first.write(&mut client, 0, 0, 1);
+    let second = first.end(&mut client, true).unwrap();
+
+    assert_eq!(second.end(&mut client, true), Err(INVALID_STATE));
+
+    assert_eq!(first.end(&mut client, true), Ok(second), "a retry gets its answer");
+    assert_eq!(second.end(&mut client, false).unwrap().epoch, second.epoch + 1);
+}
+
 // A client starts again after this code, but stops for good if it is told that it is fenced.
 #[test]
 fn producer_of_a_forgotten_id_may_start_again() {

@@ -113,6 +113,8 @@ final class Commands {
       for (int number = 0; number < transactions; number++) {
         producer.beginTransaction();
         producer.send(new ProducerRecord<>(topic, 0, null, Integer.toString(number)));
+        // Otherwise the commit can overtake the record.
+        producer.flush();
         producer.commitTransaction();
       }
     }
