@@ -210,6 +210,9 @@ async fn offline_replica_is_not_counted() {
     until("all replicas are open", || may_stop(&healthy).is_ok()).await;
 
     let position = offline[1..].parse::<usize>().unwrap();
+    let partitions = || cluster.nodes[position].engine().map(|it| it.partitions());
+    let has_records = || partitions().iter().flatten().any(|it| it.watermarks.committed.0 >= 10);
+    until("it has all records", has_records).await;
     cluster.nodes.remove(position).stop().await.unwrap();
     // A foreign checkpoint file in its directory keeps a replica offline.
     let segment = segments(&cluster.node_directory(position)).remove(0);
