@@ -159,17 +159,30 @@ fn owner_with_dead_followers_is_reported_as_stopped() {
 fn isolated_owner_reports_it_without_any_voter() {
     let mut cluster = Cluster::formed(1, 3);
     create(&cluster, "orders", 1, "serve-settled");
-    let owner = owner(&cluster, "v1", "orders");
-    let followers = || NODES.iter().filter(|node| **node != owner);
     let client = Client::of(&cluster);
     cluster.until("it is served", || client.append("orders").is_ok());
+    // Without a voter, a node that has not yet heard of the partition never opens it.
+    cluster.until("every node has the record", || {
+        NODES.iter().all(|node| {
+            let status = cluster.get(node, "/v1/node").json;
+            status["partitions"][0]["watermarks"]["durable"].as_u64() > Some(0)
+        })
+    });
     cluster.kill("v1");
+    // Until now, the voter could replace an owner that was slow to report.
+    let owners = || NODES.iter().filter(|node| owned(&cluster, node, "orders").is_string());
+    cluster.until("there is one owner", || owners().count() == 1);
+    let owner = owners().next().unwrap().to_string();
+    let followers = || NODES.iter().filter(|node| **node != owner);
 
     followers().for_each(|node| cluster.pause(node));
 
-    cluster.until("it is not ready", || cluster.get(&owner, "/ready/data").status == 503);
     let printed = format!("1 partition of orders: {owner} reaches too few replicas");
-    assert!(cluster.get(&owner, "/ready/data").text.contains(&printed));
+    // A busy disk is reported first.
+    cluster.until("it is not ready, for this reason", || {
+        let ready = cluster.get(&owner, "/ready/data");
+        ready.status == 503 && ready.text.contains(&printed)
+    });
     assert!(lines(&cluster.status(&owner), "stops").contains(&printed));
     cluster.until("it makes no promise based on stale metadata", || {
         let continues = lines(&cluster.status(&owner), "continues");
