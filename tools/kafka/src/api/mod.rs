@@ -84,6 +84,7 @@ macro_rules! serve {
     ($($module:ident::$request:ident,)*) => {
         pub(crate) const SERVED: &[Api] = &[$($module::$request::API),*];
 
+        #[inline] // See `fuzzing::request`.
         pub(crate) fn round_trip(header: &Header, body: Decoder) {
             $(if header.is::<$module::$request>() {
                 assert_round_trip::<$module::$request>(body.clone());
