@@ -5,11 +5,9 @@ mod bench;
 mod client;
 mod kafka_batch;
 mod lines;
-mod local;
 mod log;
 mod output;
 mod quickstart;
-mod torture;
 
 use std::process::ExitCode;
 
@@ -41,7 +39,7 @@ fn run(cli: Cli) -> anyhow::Result<Outcome> {
     let json = cli.json;
     match cli.command {
         Command::Quickstart(args) => run_threaded(quickstart::run(&args, json)),
-        Command::Torture(args) => torture::run(&args, json),
+        Command::Torture(args) => palisade_torture::run(&args, json),
         Command::Bench(command) => bench::run(&command, json),
         Command::Log(command) => run_here(run_log(&command, json)),
         Command::Sidecar(SidecarCommand::Run(args)) => run_detached(sidecar::run(*args, json)),

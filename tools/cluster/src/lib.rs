@@ -13,6 +13,7 @@ mod member;
 mod members;
 mod network;
 mod process;
+mod scratch;
 mod threads;
 mod volume;
 
@@ -20,6 +21,7 @@ pub use addresses::{free_address, private_host};
 pub use member::{Member, Role};
 pub use members::Members;
 pub use network::{Filter, PrivateNetwork};
-pub use process::Process;
+pub use process::{Process, own_command};
+pub use scratch::Scratch;
 pub use threads::{InProcess, VoterThreads};
 pub use volume::{Frozen, Volume};

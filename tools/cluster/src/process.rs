@@ -1,6 +1,7 @@
 //! A child process that can be killed, paused, stopped and started again.
 
 use std::os::unix::fs::MetadataExt;
+use std::os::unix::process::CommandExt as _;
 use std::process::{Child, ChildStdout, Command, ExitStatus};
 use std::time::Duration;
 
@@ -178,4 +179,19 @@ pub(crate) fn run(program: &str, arguments: &[&str]) -> anyhow::Result<()> {
     let printed = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{program}: {}", printed.trim());
     Ok(())
+}
+
+/// Returns a command for this program, without arguments.
+pub fn own_command() -> anyhow::Result<Command> {
+    let program = std::env::current_exe().context("finding the path of this program")?;
+    let mut command = Command::new(program);
+    // Do not pass on settings that are meant for other Palisade processes.
+    for (name, _) in std::env::vars_os() {
+        if name.to_string_lossy().starts_with("PALISADE_") && name != "PALISADE_LOG" {
+            command.env_remove(name);
+        }
+    }
+    // Ctrl-C should reach only this process, which then stops its children.
+    command.process_group(0);
+    Ok(command)
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use palisade_cli::Io;
-use palisade_cluster::{Member, Members};
+use palisade_cluster::{Member, Members, own_command};
 use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::Clock;
 use palisade_sidecar::admin::AdminClient;
@@ -14,8 +14,6 @@ use palisade_sidecar::agent::NodeStatus;
 use palisade_sidecar::client::{DataClient, DataClientConfig};
 use palisade_sidecar::role::Timings;
 use palisade_sidecar::voter::Voter;
-
-use crate::local::own_command;
 
 const VOTERS: usize = 3;
 /// The number of data nodes.

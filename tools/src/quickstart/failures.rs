@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use anyhow::Context;
+use palisade_cluster::own_command;
 use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::Clock;
 use palisade_sidecar::client::{AppendOptions, DataClient, ProducerClient, RecordBatch};
@@ -11,7 +12,6 @@ use palisade_sidecar::client::{AppendOptions, DataClient, ProducerClient, Record
 use super::cluster::Cluster;
 use super::input::Input;
 use super::load::AckHistory;
-use crate::local::own_command;
 
 /// How an owner fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -25,13 +25,13 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, ensure};
 use indicatif::{ProgressBar, ProgressStyle};
 use palisade_cli::QuickstartArgs;
+use palisade_cluster::Scratch;
 use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::Clock;
 use palisade_sidecar::admin::{AdminAnswer, CreateStreamRequest};
 use palisade_sidecar::client::DataClient;
 use palisade_sidecar::state::{Policy, StreamKind};
 
-use crate::local::Scratch;
 use crate::outcome::Outcome;
 use crate::signals::StopSignals;
 use cluster::{Cluster, NODES};

@@ -1,6 +1,11 @@
 //! `palisade torture`: runs clients on a cluster of real processes, injects one fault after
 //! another, and then checks all that the clients have seen. It signals only the processes that it
 //! starts.
+//!
+//! The clients are paced and the checkers are in `palisade-workload`, so this crate is compiled
+//! without optimisation. It is internal to the `palisade` command, and its API may change.
+
+#![expect(clippy::missing_errors_doc, reason = "every error here is a message for the user")]
 
 mod backups;
 mod certificates;
@@ -16,7 +21,9 @@ use std::time::Duration;
 
 use anyhow::Context;
 use palisade_cli::TortureArgs;
-use palisade_cluster::PrivateNetwork;
+use palisade_cluster::{PrivateNetwork, Scratch};
+use palisade_process::outcome::Outcome;
+use palisade_process::signals::StopSignals;
 use palisade_sidecar::client::Durability;
 use palisade_workload::clients::{Clients, Plan};
 use palisade_workload::pace::Pace;
@@ -28,9 +35,6 @@ use self::backups::Backups;
 use self::cluster::Cluster;
 use self::faults::{Fault, Injector};
 use self::verdict::Verdict;
-use crate::local::Scratch;
-use crate::outcome::Outcome;
-use crate::signals::StopSignals;
 
 /// The pause between two appends of one writer. The history of the whole run stays in memory.
 const PACE: Duration = Duration::from_millis(5);
@@ -38,7 +42,8 @@ const PACE: Duration = Duration::from_millis(5);
 const SAMPLES_MAX: u32 = 4_000;
 const SAMPLE_INTERVAL_MIN: Duration = Duration::from_millis(200);
 
-pub(crate) fn run(args: &TortureArgs, json: bool) -> anyhow::Result<Outcome> {
+/// Runs the command to its end.
+pub fn run(args: &TortureArgs, json: bool) -> anyhow::Result<Outcome> {
     // This may replace the process, so it comes before anything is started.
     let network = PrivateNetwork::enter();
     palisade_process::runtime::run_detached(torture(args, network, json))

@@ -3,18 +3,17 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-
-use crate::outcome::Refusal;
+use palisade_process::outcome::Refusal;
 
 /// The directory for all files: either the user's, or a temporary one.
 #[derive(Debug)]
-pub(crate) enum Scratch {
+pub enum Scratch {
     Given(PathBuf),
     Temporary(tempfile::TempDir),
 }
 
 impl Scratch {
-    pub(crate) fn new(command: &str, given: Option<&Path>) -> anyhow::Result<Scratch> {
+    pub fn new(command: &str, given: Option<&Path>) -> anyhow::Result<Scratch> {
         if let Some(path) = given {
             std::fs::create_dir_all(path)
                 .with_context(|| format!("creating {}", path.display()))?;
@@ -44,14 +43,14 @@ impl Scratch {
     }
 
     /// Keeps a temporary directory, and returns the path.
-    pub(crate) fn keep(self) -> PathBuf {
+    pub fn keep(self) -> PathBuf {
         match self {
             Scratch::Given(path) => path,
             Scratch::Temporary(directory) => directory.keep(),
         }
     }
 
-    pub(crate) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         match self {
             Scratch::Given(path) => path,
             Scratch::Temporary(directory) => directory.path(),

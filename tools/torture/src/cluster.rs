@@ -7,7 +7,7 @@ use std::path::Path;
 
 use anyhow::{Context, bail, ensure};
 use palisade_cli::TortureArgs;
-use palisade_cluster::{Filter, Members, PrivateNetwork, Volume};
+use palisade_cluster::{Filter, Members, PrivateNetwork, Volume, own_command};
 use palisade_sidecar::admin::{AdminAnswer, AdminChange, AdminClient, ChangeRequest, UserRequest};
 use palisade_sidecar::client::{DataClient, DataClientConfig};
 use palisade_sidecar::security::UserChange;
@@ -15,7 +15,6 @@ use palisade_workload::clients::LOGS;
 use palisade_workload::target::{ADMIN_DEADLINE, Target, until};
 
 use super::certificates::Certificates;
-use crate::local::own_command;
 
 /// The indexes of the processes.
 pub(super) const VOTERS: [usize; 3] = [0, 1, 2];
