@@ -76,8 +76,8 @@ pub(crate) struct History {
 /// The result of comparing two histories.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Comparison {
-    /// The digests are equal at the newest index for which both voters have one.
-    Equal,
+    /// The digests are equal at this index, the newest for which both voters have one.
+    Equal { index: u64 },
     /// The voters applied different entries, or have different metadata, at this index.
     Different { index: u64 },
     /// The histories do not overlap enough to compare.
@@ -98,7 +98,7 @@ impl History {
             Some((index, ours == *theirs))
         });
         match common {
-            Some((_, true)) => Comparison::Equal,
+            Some((index, true)) => Comparison::Equal { index },
             Some((index, false)) => Comparison::Different { index },
             None => Comparison::Unknown,
         }
@@ -127,7 +127,7 @@ mod tests {
         let ours = History::of(&[1, 1, 1], &[(1, 10), (2, 20), (3, 30)]);
         let compared = |digests| ours.compare(&History::of(&[1, 1, 1, 2], digests));
 
-        assert_eq!(compared(&[(1, 11), (2, 20), (4, 40)]), Comparison::Equal);
+        assert_eq!(compared(&[(1, 11), (2, 20), (4, 40)]), Comparison::Equal { index: 2 });
         assert_eq!(compared(&[(1, 10), (3, 31)]), Comparison::Different { index: 3 });
         assert_eq!(compared(&[(4, 40)]), Comparison::Unknown);
     }

@@ -59,7 +59,7 @@ impl VoterContext {
     pub(crate) fn note_comparison(&self, name: &str, theirs: &History) {
         match self.history().compare(theirs) {
             Comparison::Unknown => {}
-            Comparison::Equal => self.contacts.note_difference(name, None),
+            Comparison::Equal { .. } => self.contacts.note_difference(name, None),
             Comparison::Different { index } => self.contacts.note_difference(name, Some(index)),
         }
     }
@@ -78,12 +78,14 @@ impl VoterContext {
     pub(crate) async fn halt_if_outvoted(&self) {
         let silent = self.config.timings.voter_silent;
         let contacts = self.contacts.all();
-        let differing = contacts.iter().filter(|(_, it)| it.answers(silent));
-        let differing: Vec<_> = differing
-            .filter(|(_, contact)| contact.differs_at.is_some())
-            .map(|(name, contact)| (name.as_str(), &contact.account.history))
-            .collect();
-        if let Some(names) = majority_among(&self.members(), &differing) {
+        let answering = contacts.iter().filter(|(_, contact)| contact.answers(silent));
+        let peers = answering.map(|(name, contact)| Peer {
+            name,
+            history: &contact.account.history,
+            differs_at: contact.differs_at,
+        });
+        let peers: Vec<_> = peers.collect();
+        if let Some(names) = majority_against(&self.members(), &self.history(), &peers) {
             let reason = format!(
                 "its metadata differs from that of {}, which agree and are a majority: some voter \
                  was restored from a backup or copied, and admitted changes may be lost",
@@ -113,13 +115,40 @@ impl VoterContext {
     }
 }
 
-/// Returns a subset of `voters` that agree with each other and form a majority of all voters.
-fn majority_among<'n>(members: &Members, voters: &[(&'n str, &History)]) -> Option<Vec<&'n str>> {
-    voters.iter().find_map(|(first, history)| {
-        let agreeing = voters
-            .iter()
-            .filter(|(name, other)| name == first || history.compare(other) == Comparison::Equal);
-        let names: Vec<&str> = agreeing.map(|(name, _)| *name).collect();
+/// What this voter knows about the metadata of another.
+#[derive(Clone, Copy, Debug)]
+struct Peer<'a> {
+    name: &'a str,
+    history: &'a History,
+    /// An index at which its metadata differs from this voter's.
+    differs_at: Option<u64>,
+}
+
+impl Peer<'_> {
+    /// Returns whether its metadata equals that of `other` at the index `since`, or at a later one.
+    fn agrees_since(&self, since: u64, other: &History) -> bool {
+        matches!(self.history.compare(other), Comparison::Equal { index } if index >= since)
+    }
+}
+
+/// Returns peers that agree with each other, differ from `own`, and are a majority of all voters.
+///
+/// A voter stops applying entries once it differs from the leader, so the other followers may have
+/// no digest to compare with its last ones. They count if they agree with the leader since then.
+fn majority_against<'a>(
+    members: &Members,
+    own: &History,
+    peers: &[Peer<'a>],
+) -> Option<Vec<&'a str>> {
+    peers.iter().find_map(|first| {
+        let differs_at = first.differs_at?;
+        let agreeing = peers.iter().filter(|peer| match peer.differs_at {
+            Some(_) => peer.name == first.name || peer.agrees_since(0, first.history),
+            None => {
+                peer.agrees_since(differs_at, first.history) && !peer.agrees_since(differs_at, own)
+            }
+        });
+        let names: Vec<&str> = agreeing.map(|peer| peer.name).collect();
         members.quorum(|name| names.contains(&name)).is_held().then_some(names)
     })
 }
@@ -128,17 +157,43 @@ fn majority_among<'n>(members: &Members, voters: &[(&'n str, &History)]) -> Opti
 mod tests {
     use super::*;
 
+    type Samples = &'static [(u64, u64)];
+
+    /// Returns whether these peers outvote v1. Each voter is given by its digests.
+    fn is_outvoted(own: Samples, peers: &[(&str, Samples)]) -> bool {
+        let members = Members::founding(&["v1", "v2", "v3"].map(|it| (it.into(), it.into())));
+        let own = History::of(&[1], own);
+        let histories: Vec<_> = peers.iter().map(|it| History::of(&[1], it.1)).collect();
+        let peers = peers.iter().zip(&histories).map(|((name, _), history)| {
+            let differs_at = match own.compare(history) {
+                Comparison::Different { index } => Some(index),
+                Comparison::Equal { .. } | Comparison::Unknown => None,
+            };
+            Peer { name, history, differs_at }
+        });
+        majority_against(&members, &own, &peers.collect::<Vec<_>>()).is_some()
+    }
+
     #[test]
     fn only_a_majority_that_agrees_outvotes_a_voter() {
-        let peers = ["v1", "v2", "v3"].map(|name| (name.to_owned(), format!("{name}:1")));
-        let members = Members::founding(&peers);
-        let [one, other] = [7, 8].map(|digest| History::of(&[1], &[(1, digest)]));
+        let [own, one, other]: [Samples; 3] = [&[(1, 6)], &[(1, 7)], &[(1, 8)]];
 
-        let agreeing = majority_among(&members, &[("v2", &one), ("v3", &one)]);
+        assert!(is_outvoted(own, &[("v2", one), ("v3", one)]));
+        assert!(!is_outvoted(own, &[("v2", one)]));
+        assert!(!is_outvoted(own, &[("v2", one), ("v3", own)]));
+        assert!(!is_outvoted(own, &[("v2", one), ("v3", other)]));
+        assert!(!is_outvoted(own, &[("v2", one), ("learner", one)]));
+    }
 
-        assert_eq!(agreeing, Some(vec!["v2", "v3"]));
-        assert_eq!(majority_among(&members, &[("v2", &one)]), None);
-        assert_eq!(majority_among(&members, &[("v2", &one), ("v3", &other)]), None);
-        assert_eq!(majority_among(&members, &[("v2", &one), ("learner", &one)]), None);
+    #[test]
+    fn peer_without_a_digest_at_the_difference_counts_once_it_agrees_with_the_leader_after_it() {
+        let own: Samples = &[(5, 50), (7, 71), (8, 81)];
+        let leader: Samples = &[(5, 50), (7, 70), (9, 90)];
+        let with_follower = |follower| is_outvoted(own, &[("v2", leader), ("v3", follower)]);
+
+        assert!(with_follower(&[(5, 50), (9, 90)]));
+        assert!(!with_follower(&[(5, 50)]), "the leader may be the one that is wrong");
+        assert!(!with_follower(&[(5, 50), (9, 91)]));
+        assert!(!with_follower(&[(8, 81), (9, 90)]), "only the leader was wrong, for a while");
     }
 }
