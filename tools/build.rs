@@ -1,4 +1,5 @@
-//! Tells a release build of `palisade` or `palisade-kafka` its commit, for `--version`.
+//! Tells a release build of `palisade` or `palisade-kafka` its commit, for `--version`, and links a
+//! test build at a fixed address.
 //!
 //! The script runs again when a source changes, and not after each commit, which would compile both
 //! programs again. The commit is therefore the one from which the sources were last compiled.
@@ -12,10 +13,16 @@ const SOURCES: [&str; 5] = ["Cargo.toml", "Cargo.lock", "engine", "sidecar", "to
 
 fn main() {
     println!("cargo::rerun-if-env-changed=PROFILE");
-    // In a test build, an edit of any test would compile every user of the broker again.
-    if env::var("PROFILE").as_deref() != Ok("release") {
-        return;
+    if env::var("PROFILE").as_deref() == Ok("release") {
+        // In a test build, an edit of any test would compile every user of the broker again.
+        name_commit();
+    } else {
+        // Tests start the programs thousands of times, and relocation takes half of each start.
+        println!("cargo::rustc-link-arg-bins=-no-pie");
     }
+}
+
+fn name_commit() {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
     let Some(root) = package.ancestors().find(|it| it.join("Cargo.lock").exists()) else { return };
     // A source archive has no commit, even if it was unpacked inside another repository.
