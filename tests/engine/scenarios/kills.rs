@@ -7,7 +7,7 @@ use palisade_engine::blocking::{self, LocalEngine};
 use palisade_engine::{AppendOptions, Engine};
 use palisade_tests::rows::only_row;
 use palisade_tests::world::name;
-use palisade_tests::{Child, RealWorld, Workload, World, batch, read_log};
+use palisade_tests::{Child, RealWorld, Sweep, Workload, World, batch, read_log};
 
 use crate::TARGET;
 
@@ -120,7 +120,12 @@ fn l7_killed_recovery_is_repeated() {
     drop(partition);
     let mut recovered = 0;
     let mut last = engine;
-    for changes in 0..8 {
+    let planned: Vec<u8> = Sweep::chosen().cases(0..8).collect();
+    // On a busy machine, recovery can end before the kill. The earliest kill is then repeated.
+    for (round, changes) in planned.iter().copied().chain([0; 100]).enumerate() {
+        if round >= planned.len() && recovered > 0 {
+            break;
+        }
         world.kill(last);
         let child = Child::start("kills::child_recovers_until_it_is_killed", world.directory());
         assert_eq!(child.next(), "opening");

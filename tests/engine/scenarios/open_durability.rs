@@ -7,7 +7,7 @@ use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::{AppendOptions, Engine, Offset, Partition};
 use palisade_tests::simulated::{Crash, FailureContext, crash_in};
 use palisade_tests::world::name;
-use palisade_tests::{SimulatedWorld, World, batch};
+use palisade_tests::{SimulatedWorld, Sweep, World, batch};
 
 const BATCHES: usize = 3;
 
@@ -81,7 +81,7 @@ fn trims_at_stake(count: usize, operation: u64, seed: u64) -> Option<usize> {
 fn l6_state_exposed_by_an_open_survives_a_power_cut() {
     for count in [FEW, MANY] {
         let sweep = |seed| (1..).map_while(move |at| trims_at_stake(count, at, seed));
-        let at_stake: usize = (0..4).flat_map(sweep).sum();
+        let at_stake: usize = Sweep::chosen().seeds(0..4).flat_map(sweep).sum();
         assert!(at_stake > 0, "every trim of {count} was durable before the open");
     }
 }

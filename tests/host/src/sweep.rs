@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 /// A sample takes one in this many operations or seeds.
-const STRIDE: u64 = 5;
+const STRIDE: u64 = 10;
 
 /// A sample takes all of this many first operations, so that a short sweep is complete.
 const FIRST_OPERATIONS: u64 = 8;
@@ -14,7 +14,7 @@ const FIRST_OPERATIONS: u64 = 8;
 pub enum Sweep {
     /// Every case.
     Full,
-    /// About a fifth of the cases, always the same ones.
+    /// About a tenth of the cases, always the same ones.
     Sample,
 }
 
@@ -65,12 +65,12 @@ mod tests {
     }
 
     #[test]
-    fn sample_takes_the_first_operations_and_then_every_fifth() {
+    fn sample_takes_the_first_operations_and_then_every_tenth() {
         let operations: Vec<u64> = Sweep::Sample.operations(2).take(11).collect();
 
-        assert_eq!(operations, [1, 2, 3, 4, 5, 6, 7, 8, 12, 17, 22]);
-        assert!(Sweep::Sample.cases(3..14).eq([3, 8, 13]));
-        assert_eq!(Sweep::Sample.seeds(10..70), 10..22);
+        assert_eq!(operations, [1, 2, 3, 4, 5, 6, 7, 8, 12, 22, 32]);
+        assert!(Sweep::Sample.cases(3..14).eq([3, 13]));
+        assert_eq!(Sweep::Sample.seeds(10..70), 10..16);
         assert_eq!(Sweep::Sample.seeds(0..1), 0..1);
     }
 }

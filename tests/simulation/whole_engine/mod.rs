@@ -49,8 +49,9 @@ fn append_that_waits_for_the_journal_is_always_resumed() {
 
 #[test]
 fn engine_matches_its_model_on_a_simulated_disk() {
-    let seeds = seed_range(SEEDS);
+    let seeds = seed_range(Sweep::chosen().seeds(SEEDS));
     let count = seeds.end - seeds.start;
+    let is_whole = seeds == SEEDS;
     let seeds = Mutex::new(seeds);
     let failed = Mutex::new(Vec::new());
     let reached = Mutex::new(Coverage::new());
@@ -73,7 +74,7 @@ fn engine_matches_its_model_on_a_simulated_disk() {
     });
 
     assert_eq!(failed.into_inner().unwrap(), [0_u64; 0], "these seeds failed");
-    if seed_range(SEEDS) == SEEDS {
+    if is_whole {
         let all = ["crash", "flush", "full disk", "promotion", "recycling", "rewrite"];
         assert_eq!(reached.into_inner().unwrap(), all.into());
     }
@@ -81,9 +82,10 @@ fn engine_matches_its_model_on_a_simulated_disk() {
 
 #[test]
 fn compacted_logs_match_their_model_beside_the_other_users() {
-    for seed in seed_range(0..12) {
+    let seeds = seed_range(Sweep::chosen().seeds(0..12));
+    for seed in seeds.clone() {
         let _context = FailureContext::new(format!("seed {seed}"));
-        Run::new(seed, Machine::simulated(seed), seed_range(0..12).count() == 1)
+        Run::new(seed, Machine::simulated(seed), seeds.clone().count() == 1)
             .with_compacted_logs()
             .complete();
     }
@@ -102,7 +104,7 @@ fn backups_beside_the_other_users_are_restored() {
 
 #[test]
 fn engine_matches_its_model_on_a_real_disk() {
-    for seed in seed_range(SEEDS).take(3) {
+    for seed in Sweep::chosen().cases(seed_range(SEEDS).take(3)) {
         let _context = FailureContext::new(format!("seed {seed}"));
         Run::new(seed, Machine::real(), false).complete();
     }

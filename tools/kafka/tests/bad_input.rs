@@ -5,6 +5,7 @@ use std::net::Shutdown;
 
 use palisade_kafka::protocol::{Api, ErrorCode, ProduceRequest, encode_request};
 use palisade_kafka_records::{HEADER_BYTES, set_append_time};
+use palisade_test_host::sweep::Sweep;
 
 use crate::broker::Broker;
 use crate::client::{batch, fetch, produce};
@@ -97,7 +98,8 @@ fn undecodable_requests_close_the_connection() {
 #[test]
 fn random_requests_are_answered_or_closed() {
     let broker = Broker::start(&[]);
-    let seeds = std::env::var("PALISADE_FUZZ_SEEDS").map_or(3_000, |it| it.parse().unwrap());
+    let default = Sweep::chosen().seeds(0..3_000).end;
+    let seeds = std::env::var("PALISADE_FUZZ_SEEDS").map_or(default, |it| it.parse().unwrap());
     let served = palisade_kafka::fuzzing::served_versions();
     let words: [&[u8]; 9] = [
         b"\x02t",

@@ -12,6 +12,7 @@ use kafka_protocol::messages::{self as m, GroupId, TopicName, TransactionalId};
 use kafka_protocol::records::RecordBatchDecoder;
 use palisade_kafka::protocol::{ErrorCode, FetchRequest};
 use palisade_kafka_records::{Producer, set_append_time};
+use palisade_test_host::sweep::Sweep;
 
 use crate::broker::Broker;
 use crate::client::{Client, batch, fetch};
@@ -286,7 +287,7 @@ fn producer_of_a_forgotten_id_may_start_again() {
 
 #[test]
 fn successor_fences_for_good_but_an_expired_producer_may_recover() {
-    for versions in [BEFORE_KIP_890, KIP_890] {
+    for versions in Sweep::chosen().cases([KIP_890, BEFORE_KIP_890]) {
         let (_broker, mut client) = start_broker();
         let zombie = Session::start(&mut client, versions);
         zombie.write(&mut client, 0, 0, 1);

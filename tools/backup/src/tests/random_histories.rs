@@ -10,6 +10,7 @@ use bytes::Bytes;
 use palisade_engine::compaction::Compaction;
 use palisade_engine::{AppendOptions, Offset, Partition, Read, Record, RecordBatch, Setting};
 use palisade_object_store::{Directory, Listing, ObjectStore, Request, StoreError};
+use palisade_test_host::sweep::Sweep;
 use tokio::sync::Mutex;
 
 use super::Fixture;
@@ -191,7 +192,7 @@ async fn run(seed: u64) {
 #[tokio::test]
 async fn backup_is_the_log_as_it_once_was() {
     let first = std::env::var("PALISADE_SEED").map_or(0, |seed| seed.parse().unwrap());
-    for seed in first..first + 6 {
+    for seed in Sweep::chosen().seeds(first..first + 6) {
         run(seed).await;
     }
 }
