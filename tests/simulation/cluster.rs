@@ -49,7 +49,7 @@ fn successors_elect_themselves_and_wiped_replicas_are_replaced() {
 fn restored_and_cloned_directories_lose_no_record() {
     let mut missing = vec!["restores", "clones_refused", "originals_back", "reshardings"];
 
-    let is_reached = (57..157).any(|seed| {
+    let is_reached = (45..145).any(|seed| {
         let outcome = simulate(seed, REPLICATED);
         assert!(outcome.failures.is_empty(), "seed {seed}: {:#?}", outcome.failures);
         missing.retain(|fault| !outcome.faults.contains_key(fault));
