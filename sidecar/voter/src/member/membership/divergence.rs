@@ -82,7 +82,7 @@ impl VoterContext {
         let peers = answering.map(|(name, contact)| Peer {
             name,
             history: &contact.account.history,
-            differs_at: contact.differs_at,
+            differs: contact.differs_at.is_some(),
         });
         let peers: Vec<_> = peers.collect();
         if let Some(names) = majority_against(&self.members(), &self.history(), &peers) {
@@ -120,8 +120,8 @@ impl VoterContext {
 struct Peer<'a> {
     name: &'a str,
     history: &'a History,
-    /// An index at which its metadata differs from this voter's.
-    differs_at: Option<u64>,
+    /// Whether the last conclusive comparison with this voter found a difference.
+    differs: bool,
 }
 
 impl Peer<'_> {
@@ -135,18 +135,20 @@ impl Peer<'_> {
 ///
 /// A voter stops applying entries once it differs from the leader, so the other followers may have
 /// no digest to compare with its last ones. They count if they agree with the leader since then.
+/// That needs a difference that the leader's history still shows, as it may have converged.
 fn majority_against<'a>(
     members: &Members,
     own: &History,
     peers: &[Peer<'a>],
 ) -> Option<Vec<&'a str>> {
-    peers.iter().find_map(|first| {
-        let differs_at = first.differs_at?;
-        let agreeing = peers.iter().filter(|peer| match peer.differs_at {
-            Some(_) => peer.name == first.name || peer.agrees_since(0, first.history),
-            None => {
-                peer.agrees_since(differs_at, first.history) && !peer.agrees_since(differs_at, own)
+    peers.iter().filter(|peer| peer.differs).find_map(|first| {
+        let comparison = own.compare(first.history);
+        let agreeing = peers.iter().filter(|peer| match comparison {
+            _ if peer.differs => peer.name == first.name || peer.agrees_since(0, first.history),
+            Comparison::Different { index } => {
+                peer.agrees_since(index, first.history) && !peer.agrees_since(index, own)
             }
+            Comparison::Equal { .. } | Comparison::Unknown => false,
         });
         let names: Vec<&str> = agreeing.map(|peer| peer.name).collect();
         members.quorum(|name| names.contains(&name)).is_held().then_some(names)
@@ -159,19 +161,19 @@ mod tests {
 
     type Samples = &'static [(u64, u64)];
 
+    fn members() -> Members {
+        Members::founding(&["v1", "v2", "v3"].map(|it| (it.into(), it.into())))
+    }
+
     /// Returns whether these peers outvote v1. Each voter is given by its digests.
     fn is_outvoted(own: Samples, peers: &[(&str, Samples)]) -> bool {
-        let members = Members::founding(&["v1", "v2", "v3"].map(|it| (it.into(), it.into())));
         let own = History::of(&[1], own);
         let histories: Vec<_> = peers.iter().map(|it| History::of(&[1], it.1)).collect();
         let peers = peers.iter().zip(&histories).map(|((name, _), history)| {
-            let differs_at = match own.compare(history) {
-                Comparison::Different { index } => Some(index),
-                Comparison::Equal { .. } | Comparison::Unknown => None,
-            };
-            Peer { name, history, differs_at }
+            let differs = matches!(own.compare(history), Comparison::Different { .. });
+            Peer { name, history, differs }
         });
-        majority_against(&members, &own, &peers.collect::<Vec<_>>()).is_some()
+        majority_against(&members(), &own, &peers.collect::<Vec<_>>()).is_some()
     }
 
     #[test]
@@ -195,5 +197,16 @@ mod tests {
         assert!(!with_follower(&[(5, 50)]), "the leader may be the one that is wrong");
         assert!(!with_follower(&[(5, 50), (9, 91)]));
         assert!(!with_follower(&[(8, 81), (9, 90)]), "only the leader was wrong, for a while");
+    }
+
+    #[test]
+    fn past_difference_with_one_peer_does_not_outvote_a_voter_that_is_far_behind() {
+        let own = History::of(&[1], &[(5, 50)]);
+        let history = &History::of(&[1], &[(90, 900)]);
+        let peers = [("v2", true), ("v3", false)];
+
+        let peers = peers.map(|(name, differs)| Peer { name, history, differs });
+
+        assert_eq!(majority_against(&members(), &own, &peers), None);
     }
 }
