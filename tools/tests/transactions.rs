@@ -42,6 +42,12 @@ impl OpenProducer {
     }
 }
 
+/// Starts a new producer with the id `job`. By then, the coordinator has durably recorded that the
+/// last transaction has ended everywhere.
+fn until_id_is_free(cluster: &Cluster) {
+    cluster.until("the id is free", || attempt(cluster, "produce s --transaction job", "").0 == 0);
+}
+
 fn sorted_lines(cluster: &Cluster, stream: &str) -> Vec<String> {
     let mut lines =
         Vec::from_iter(run(cluster, &format!("consume {stream}"), "").lines().map(String::from));
@@ -56,6 +62,7 @@ fn input_is_appended_whole_or_not_at_all() {
     run(&cluster, "stream create jobs --kind queue", "");
     assert_eq!(run_json(&cluster, "transaction list"), json!([]));
     run(&cluster, "produce s --transaction job --batch 1", "a\nb\n");
+    assert_eq!(sorted_lines(&cluster, "s"), ["a", "b"]);
 
     let zombie = OpenProducer::start(&cluster, "--transaction job --transaction-timeout 1h", "x\n");
     let listed = run_json(&cluster, "transaction list");
@@ -90,7 +97,7 @@ fn input_is_appended_whole_or_not_at_all() {
         assert_eq!(attempt(&cluster, refused, "y\n").0, 3, "{refused}");
     }
     assert_eq!(sorted_lines(&cluster, "s"), ["a", "b"]);
-    assert_eq!(run_json(&cluster, "transaction list"), json!([]));
+    cluster.until("none is listed", || run_json(&cluster, "transaction list") == json!([]));
 }
 
 #[test]
@@ -125,16 +132,26 @@ fn transaction_whose_end_was_lost_is_aborted_by_the_operator() {
     let shown = partition(&cluster, "v1", "s");
     let mut replicas = shown["replicas"].as_array().unwrap().iter().filter_map(Value::as_str);
     let second = replicas.find(|name| *name != first).unwrap().to_owned();
+    cluster.until("the follower has the transaction's record", || {
+        let status = cluster.get(&second, "/v1/node").json;
+        let mut partitions = status["partitions"].as_array().into_iter().flatten();
+        partitions.any(|it| it["name"] == "s/0" && it["watermarks"]["durable"] == 2)
+    });
     cluster.kill(&second);
     assert_eq!(producer.finish().0, 0);
+    // A coordinator that has not recorded the delivery of the end would send it again.
+    until_id_is_free(&cluster);
     cluster.kill(&first);
     cluster.start(&second);
     cluster.until("the loss is accepted", || {
         attempt(&cluster, &format!("partition recover s --from {second} --yes"), "").0 == 0
     });
     run(&cluster, "produce s --deadline 60s", "b\n");
-    let (code, output, _) = attempt(&cluster, "consume s --deadline 5s", "");
-    assert_eq!((code, &*output), (4, "a\n"));
+    cluster.until("readers are held back after the first record", || {
+        let (code, output, _) = attempt(&cluster, "consume s --deadline 2s", "");
+        assert_ne!(code, 0, "the transaction has ended: {output}");
+        (code, &*output) == (4, "a\n")
+    });
 
     let aborted = run_json(&cluster, "partition abort s/0");
 
@@ -163,5 +180,5 @@ fn id_of_an_unfinished_transaction_is_refused_with_the_partition_that_is_down() 
     assert_eq!((&listed["state"], &listed["began_us"]), (&json!("aborting"), &began));
     cluster.start(&down);
     assert_eq!(producer.finish().0, 3);
-    cluster.until("the id is free", || attempt(&cluster, "produce s --transaction job", "").0 == 0);
+    until_id_is_free(&cluster);
 }
