@@ -24,7 +24,7 @@ pub fn is_stored_group(bytes: Bytes) -> bool {
 }
 
 /// Decodes a request as the broker does, and panics unless it survives a round trip.
-#[inline] // Only the caller compiles it, which saves the release build several seconds.
+#[inline] // Only a caller compiles it, so the broker's own build does not.
 pub fn request(frame: Bytes) {
     if let Ok((header, body)) = Header::split(frame, SERVED) {
         crate::api::round_trip(&header, body);
