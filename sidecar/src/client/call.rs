@@ -16,7 +16,8 @@ use super::retry::{self, Next, Repeat};
 
 /// How long the lookup of an unknown stream is retried, in case the stream was just created.
 const UNKNOWN_STREAM_WAIT: Duration = Duration::from_secs(1);
-/// When a connection or a response is this late, the client looks for another owner.
+/// When a node has kept a call waiting this long, or for half of a short deadline, the client looks
+/// for another owner.
 const OVERDUE_AFTER: Duration = Duration::from_secs(1);
 /// How often the client repeats that lookup while it waits.
 const OWNER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -48,6 +49,8 @@ pub(super) struct Call<'c> {
     /// How long a node last held the request before it answered `Unavailable`, as it does while it
     /// waits for a transaction. Another attempt there needs that much more of the deadline.
     pub(super) held: Duration,
+    /// When the call last looked for another owner because the known one kept refusing.
+    pub(super) owner_checked_at: Option<Instant>,
 }
 
 impl Call<'_> {
@@ -122,7 +125,7 @@ impl Call<'_> {
     #[inline(never)]
     fn owner_replaced<'a>(&'a self, address: &'a str) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            sleep(OVERDUE_AFTER).await;
+            sleep(self.overdue_after()).await;
             while !self.finds_other_owner(address).await {
                 sleep(OWNER_CHECK_INTERVAL).await;
             }
@@ -130,10 +133,15 @@ impl Call<'_> {
     }
 
     async fn finds_other_owner(&self, address: &str) -> bool {
+        self.look_up_owner().await;
+        self.nodes.owner(self.stream, self.partition).is_some_and(|it| it.address != address)
+    }
+
+    /// Updates the cached owner. If no node answers, the call goes on with the known one.
+    async fn look_up_owner(&self) {
         if let Err(error) = self.search().await {
             tracing::debug!(%error, self.stream, "the owner lookup failed");
         }
-        self.nodes.owner(self.stream, self.partition).is_some_and(|it| it.address != address)
     }
 
     /// Waits for the response until the deadline, or until another node owns the partition. The
@@ -150,8 +158,8 @@ impl Call<'_> {
     pub(super) async fn wait_for(&self, submitted: &mut Submitted) -> Result<Answer, ClientError> {
         let give_up_at = self.give_up_at();
         let sent = Instant::now();
-        let due_at = sent.max(self.started + self.wait) + OVERDUE_AFTER;
-        let mut check_at = sent + OVERDUE_AFTER;
+        let due_at = sent.max(self.started + self.wait) + self.overdue_after();
+        let mut check_at = sent + self.overdue_after();
         loop {
             let answered = timeout_at(check_at.min(give_up_at), submitted.answer()).await;
             if let Ok(answer) = answered {
@@ -185,12 +193,12 @@ impl Call<'_> {
         };
         match next {
             Next::GiveUp => Err(last),
-            Next::Pause(pause) => self.pause(pause, &last).await,
+            Next::Pause(pause) => self.pause_and_check_owner(pause, &last).await,
             Next::RetrySameOwner => {
                 self.attempts += 1;
                 let pause = retry::pause(self.attempts, fastrand::f64());
                 // The node's refusal is more informative than a timeout.
-                if self.pause(pause, &last).await.is_err() { Err(last) } else { Ok(()) }
+                self.pause_and_check_owner(pause, &last).await.map_err(|_timed_out| last)
             }
             Next::FindOwner if self.is_activating(&last) => {
                 let pause = ACTIVATION_PAUSE * (1 + self.refusals / 4);
@@ -253,6 +261,29 @@ impl Call<'_> {
         Ok(())
     }
 
+    /// Pauses after a refusal that should pass. An overdue call also looks up the owner, because a
+    /// node that is cut off does not learn of its successor, and may repeat the refusal forever.
+    #[inline(never)]
+    fn pause_and_check_owner<'a>(
+        &'a mut self,
+        pause: Duration,
+        last: &'a ClientError,
+    ) -> BoxFuture<'a, Result<(), ClientError>> {
+        Box::pin(async move {
+            self.pause(pause, last).await?;
+            let check_at = match self.owner_checked_at {
+                Some(checked_at) => checked_at + OWNER_CHECK_INTERVAL,
+                None => self.started + self.overdue_after(),
+            };
+            if Instant::now() >= check_at {
+                let looking_up = timeout_at(self.last_attempt_at(), self.look_up_owner());
+                looking_up.await.map_err(|_elapsed| self.timed_out(last))?;
+                self.owner_checked_at = Some(Instant::now());
+            }
+            Ok(())
+        })
+    }
+
     /// Backs off, then looks up the owner. Returns `None` if no node could answer.
     #[inline(never)]
     fn pause_and_search<'a>(
@@ -305,6 +336,10 @@ impl Call<'_> {
                 Err(_elapsed) => Err(self.not_served(&"no node reported an owner")),
             }
         })
+    }
+
+    fn overdue_after(&self) -> Duration {
+        OVERDUE_AFTER.min(self.nodes.config.deadline / 2)
     }
 
     fn give_up_at(&self) -> Instant {

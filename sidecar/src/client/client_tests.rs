@@ -183,6 +183,52 @@ async fn reader_fails_over_from_a_partitioned_owner() {
     }
 }
 
+/// Starts an owner that gives every read the `answer`, and its successor, and reads until the
+/// successor answers.
+async fn read_from_the_successor(answer: Option<Response>, deadline: Duration) {
+    let old = FakeNode::bind().await;
+    let new = FakeNode::bind().await;
+    let config = DataClientConfig::new(vec![old.address.clone()]);
+    let client = DataClient::new(DataClientConfig { deadline, ..config });
+    let owners = [owned_by(&old.address, 1), owned_by(&new.address, 2)];
+    let is_replaced = AtomicBool::new(false);
+    let _old = old.serve(move |_, request| match request {
+        Request::Owners { .. } => {
+            Some(owners[usize::from(is_replaced.load(Ordering::Relaxed))].clone())
+        }
+        _ => {
+            is_replaced.store(true, Ordering::Relaxed);
+            answer.clone()
+        }
+    });
+    let _new = new.serve(|_, _| Some(nothing_read()));
+    let started = Instant::now();
+
+    while let Err(error) = client.read("s", 0, 0, 1, Duration::ZERO).await {
+        assert!(started.elapsed() < TIMEOUT / 2, "it stays with the old owner: {error}");
+    }
+}
+
+/// An owner that is cut off right after its election never becomes ready, and never learns why.
+#[tokio::test]
+async fn client_fails_over_from_an_owner_that_keeps_refusing() {
+    let busy = DataError::Busy { retry_after_ms: 5 };
+    let corrupt = DataError::Corrupt { reason: String::new(), next_offset: 5, may_be_mended: true };
+
+    let reading = |refusal| read_from_the_successor(Some(Response::Failed(refusal)), TIMEOUT);
+
+    join_all([busy, corrupt].map(reading)).await;
+}
+
+#[tokio::test]
+async fn client_with_a_short_deadline_fails_over() {
+    let busy = Response::Failed(DataError::Busy { retry_after_ms: 5 });
+
+    let reading = |answer| read_from_the_successor(answer, Duration::from_millis(400));
+
+    join_all([None, Some(busy)].map(reading)).await;
+}
+
 /// The flag matters because the log may have evicted the producer's state.
 #[tokio::test]
 async fn retried_first_batch_is_not_a_first_try() {

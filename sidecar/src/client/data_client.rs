@@ -624,6 +624,7 @@ impl DataClient {
             failed_epoch: 0,
             refusals: 0,
             held: Duration::ZERO,
+            owner_checked_at: None,
         }
     }
 

@@ -18,9 +18,9 @@ const STOPPED_WAIT: Duration = Duration::from_secs(2);
 /// What to do after a failed attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Next {
-    /// Try the same owner again after a pause.
+    /// Try again after a pause. Only an overdue call looks up the owner.
     Pause(Duration),
-    /// Retry the same owner until the deadline, then return this refusal.
+    /// Like `Pause`, with a backoff. At the deadline, return this refusal.
     RetrySameOwner,
     /// Look up the owner, then retry.
     FindOwner,
