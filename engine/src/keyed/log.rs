@@ -136,6 +136,11 @@ impl StateLog {
         }));
     }
 
+    /// Returns whether a reply waits for the next write.
+    pub(super) fn has_replies(&self) -> bool {
+        !self.replies.is_empty()
+    }
+
     /// The size of the changes that have not been written.
     pub(super) fn unwritten_bytes(&self) -> usize {
         self.unwritten.body.len()
@@ -248,9 +253,10 @@ impl StateLog {
         self.refused.as_ref().map(|(refusal, _)| refusal)
     }
 
-    /// Forgets the refused changes, which the caller has undone.
+    /// Forgets the refused changes and the unwritten ones, which the caller has undone.
     pub(super) fn discard_refused(&mut self) {
-        assert_eq!(self.unwritten.count, 0);
+        assert!(!self.has_replies());
+        self.unwritten = Changes::default();
         (self.refused, self.uncommitted_changes) = (None, 0);
     }
 

@@ -57,7 +57,8 @@ impl TableHandle {
         self.0.call(job).await
     }
 
-    /// Like [`run`](Self::run), but returns before `work` has run. Its changes may be lost.
+    /// Like [`run`](Self::run), but returns before `work` has run. Its changes are written with
+    /// the next call that waits for an answer, or when the table closes, and may be lost.
     pub(crate) async fn post(
         &self,
         work: impl FnOnce(&mut TableTask) + Send + 'static,
@@ -225,7 +226,7 @@ impl StateTask for TableTask {
             }
             if self.is_disk_full && self.log.unwritten_bytes() > 0 {
                 self.log.flush().await?
-            } else {
+            } else if self.log.has_replies() || self.log.unwritten_bytes() >= BODY_BYTES_FULL {
                 self.log.write().await?
             }
         }

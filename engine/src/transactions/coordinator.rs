@@ -65,6 +65,13 @@ impl Delivery {
     }
 }
 
+/// What a request to join has found.
+enum Joined {
+    Open(TransactionId),
+    /// It must wait for the end of this earlier transaction.
+    After(TransactionId),
+}
+
 /// The result of a rule: its answer, and the changes beside those of the record.
 type Ruled<T> = Result<(T, Vec<(Vec<u8>, Option<Vec<u8>>)>), TransactionError>;
 
@@ -117,6 +124,7 @@ impl Coordinator {
         joining: Joining,
     ) -> Result<TransactionId, TransactionError> {
         let participants = Arc::new(participants);
+        let mut delivered = None;
         loop {
             let participants = participants.clone();
             let joined = self.change(requester.clone(), move |record, ledger, moment| {
@@ -124,18 +132,26 @@ impl Coordinator {
                 if matches!(record.phase, Phase::Ending(_))
                     && (session, joining) == (record.session, Joining::Begin)
                 {
-                    return Ok((None, Vec::new()));
+                    return Ok((Joined::After(record.transaction), Vec::new()));
                 }
                 record.join(session, joining, moment.now)?;
                 let added = ledger.adding(record.transaction, &participants)?;
                 if joining == Joining::Verify && !added.is_empty() {
                     return Err(TransactionError::NotOpen);
                 }
-                Ok((Some(record.transaction), added))
+                Ok((Joined::Open(record.transaction), added))
             });
             match joined.await? {
-                (Some(id), _) => return Ok(id),
-                (None, previous) => previous.wait_for_previous().await?,
+                (Joined::Open(id), _) => return Ok(id),
+                // The disk has refused its completion. This write succeeds, or reports the refusal.
+                (Joined::After(previous), _) if delivered == Some(previous) => {
+                    let name = requester.name.clone();
+                    self.table.run(move |task| ledger::complete(task, &name, previous)).await??;
+                }
+                (Joined::After(previous), delivery) => {
+                    delivery.wait_for_previous().await?;
+                    delivered = Some(previous);
+                }
             }
         }
     }

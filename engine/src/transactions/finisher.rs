@@ -188,8 +188,13 @@ impl Finisher {
         if let Some((partition, cause)) = failure {
             return Err(TransactionError::Unfinished { decision, partition, cause });
         }
-        // Nobody waits for this write. If it is lost, the ends are merely repeated.
-        Ok(self.table.post(move |task| complete(task, &name, id)).await?)
+        // The next request or tick writes this change. If it is lost, the ends are merely repeated.
+        let complete = move |task: &mut TableTask| {
+            if let Err(error) = ledger::complete(task, &name, id) {
+                tracing::warn!(%error, name, "cannot record that a transaction has ended");
+            }
+        };
+        Ok(self.table.post(complete).await?)
     }
 
     fn tick(&self, rest: LocalBoxFuture<'static, ()>, ticks: u64) -> LocalBoxFuture<'_, Done> {
@@ -253,16 +258,4 @@ async fn abandon(coordinator: Coordinator, name: String, session: Session) -> Do
         Ok(()) => {}
     }
     Done::Other
-}
-
-fn complete(task: &mut TableTask, name: &str, id: TransactionId) {
-    let ledger = Ledger(task.table());
-    let Ok(Some(before)) = ledger.record(name) else { return };
-    let mut record = before.clone();
-    if record.transaction == id {
-        record.complete();
-    }
-    if let Err(error) = task.write(&ledger.replacing(name, Some(&before), &record)) {
-        tracing::warn!(%error, name, "cannot record that a transaction has ended");
-    }
 }

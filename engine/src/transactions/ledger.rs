@@ -161,6 +161,21 @@ pub(super) fn write(
     task.write(changes)
 }
 
+/// Records that all participants have the transaction's end.
+pub(super) fn complete(
+    task: &mut TableTask,
+    name: &str,
+    id: TransactionId,
+) -> Result<(), StateError> {
+    let ledger = Ledger(task.table());
+    let Some(before) = ledger.record(name)? else { return Ok(()) };
+    let mut record = before.clone();
+    if record.transaction == id {
+        record.complete();
+    }
+    task.write(&ledger.replacing(name, Some(&before), &record))
+}
+
 /// Forgets some of the idle ids after `after`. Returns the key after which the next step starts.
 pub(super) fn forget_idle(
     task: &mut TableTask,

@@ -5,15 +5,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
+use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::SimulatedClockKind::Wall;
+use palisade_engine::keyed::StateError;
 use palisade_engine::transactions::coordinator::{
     Coordinator, Joining, Participants, Renewal, Requester,
 };
 use palisade_engine::transactions::{
     Decision, Participant, Phase, Session, TIMEOUT_DEFAULT, TransactionError, TransactionId,
 };
-use palisade_engine::{PartitionId, id};
+use palisade_engine::{AppendError, Partition, PartitionId, id};
 use palisade_tests::world::name;
 use palisade_tests::{SimulatedWorld, World};
 
@@ -56,11 +58,25 @@ fn by(user: &str) -> Requester {
 
 /// Opens a coordinator, and starts a producer for the user "ann".
 fn start(world: &SimulatedWorld) -> (Coordinator, Arc<Remote>, Session) {
-    let log = world.partition(&world.open());
+    start_on(world, world.partition(&world.open()))
+}
+
+fn start_on(world: &SimulatedWorld, log: Partition) -> (Coordinator, Arc<Remote>, Session) {
     let remote = Arc::new(Remote::default());
     let coordinator = world.run(Coordinator::open(log, remote.clone())).expect("it opens");
     let started = world.run(coordinator.start_producer(by("ann"), TIMEOUT_DEFAULT, None));
     (coordinator, remote, started.expect("the producer starts").0)
+}
+
+/// Begins a transaction on one partition, and commits it.
+async fn commit(
+    coordinator: &Coordinator,
+    requester: Requester,
+    session: Session,
+) -> Result<(), TransactionError> {
+    coordinator.join(requester.clone(), session, partitions(&[0]), Joining::Begin).await?;
+    let ended = coordinator.end(requester, session, Decision::Commit, Renewal::KeepSession);
+    ended.await?.1.wait().await
 }
 
 #[test]
@@ -115,6 +131,55 @@ fn decision_holds_for_retries_and_reaches_each_participant_once() {
         let status = world.run(coordinator.describe("billing".to_owned())).unwrap().unwrap();
         assert_eq!((status.phase, status.participants), (Phase::Ended(Decision::Commit), vec![]));
         assert_eq!(end(Decision::Commit).unwrap().0, outcome);
+    }
+}
+
+#[test]
+fn completion_shares_the_next_write_or_waits_for_a_tick() {
+    let world = SimulatedWorld::new(1);
+    let log = world.partition(&world.open());
+    let (coordinator, _, session) = start_on(&world, log.clone());
+    let before = log.watermarks().committed;
+    let writes = || log.watermarks().committed.0 - before.0;
+
+    for _ in 0..3 {
+        world.run(commit(&coordinator, by("ann"), session)).unwrap();
+        // An idle coordinator would have written the completion by now.
+        world.runtime().run_for(Duration::from_millis(10));
+    }
+
+    assert_eq!(writes(), 3 * 2, "each transaction needs a registration and a decision");
+    world.runtime().run_for(Duration::from_secs(1));
+    assert_eq!(writes(), 3 * 2 + 1);
+}
+
+#[test]
+fn full_disk_refuses_the_next_transaction_and_all_end_once_there_is_space() {
+    for seed in 0..20 {
+        let world = SimulatedWorld::new(seed);
+        let (coordinator, _, _) = start(&world);
+        let commit_until_refused = async |number: u32| -> Result<(), TransactionError> {
+            let requester = Requester { name: number.to_string(), user: None };
+            let started = coordinator.start_producer(requester.clone(), TIMEOUT_DEFAULT, None);
+            let (session, _) = started.await?;
+            loop {
+                commit(&coordinator, requester.clone(), session).await?;
+                world.runtime().sleep(Duration::from_micros(37) * number).await;
+            }
+        };
+        let space = world.storage().space();
+        let used_bytes = space.total_bytes - space.available_bytes;
+        world.storage().set_capacity_bytes(used_bytes + (seed << 14));
+
+        let refusals = world.run(join_all((0..16).map(commit_until_refused)));
+        world.storage().set_capacity_bytes(1 << 30);
+        world.runtime().run_for(2 * TIMEOUT_DEFAULT);
+
+        for refusal in refusals {
+            let Err(TransactionError::State(error)) = refusal else { panic!("{refusal:?}") };
+            assert!(matches!(error, StateError::Append(AppendError::DiskFull { .. })), "{error}");
+        }
+        assert_eq!(world.run(coordinator.list(false, String::new(), 100)).unwrap(), []);
     }
 }
 
