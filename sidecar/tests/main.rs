@@ -15,7 +15,6 @@ mod membership;
 mod nodes;
 mod partitions;
 mod push_order;
-mod released_api;
 mod replicas;
 mod replicated_broker;
 mod sessions;

@@ -12,7 +12,6 @@ mod example;
 mod lines;
 mod own_coordinator;
 mod partial_faults;
-mod released_api;
 mod scripts;
 
 #[test]

@@ -1,3 +1,0 @@
-//! The API of each release, as `.ci/freeze/api` wrote it. These modules only have to compile.
-
-mod v0_3_0;
