@@ -1,5 +1,5 @@
-//! Names the release, and identifies this build by a digest of both libraries' sources, so that
-//! `doctor` can distinguish builds of the same release.
+//! Identifies this build by a digest of both libraries' sources, so that `doctor` can distinguish
+//! builds of the same release.
 //!
 //! It hashes the sources because a source archive has no commit, and because the same code compiles
 //! to different binaries on different architectures.
@@ -7,8 +7,7 @@
 use std::path::Path;
 use std::{fs, io};
 
-/// The version in `tools/Cargo.toml` must be the same, and a test checks that.
-const RELEASE: &str = "0.4.0";
+const RELEASE: &str = env!("CARGO_PKG_VERSION");
 
 const SOURCES: &[&str] = &[
     "src",
@@ -32,7 +31,6 @@ fn main() -> io::Result<()> {
         println!("cargo::rerun-if-changed={directory}");
         digest = add(digest, Path::new(directory))?;
     }
-    println!("cargo::rustc-env=PALISADE_RELEASE={RELEASE}");
     println!("cargo::rustc-env=PALISADE_BUILD={RELEASE}+{digest:08x}");
     Ok(())
 }

@@ -27,8 +27,7 @@ use palisade_benches::ratio::{
 use palisade_benches::raw_ring::process_cpu_time;
 use palisade_benches::scratch::Scratch;
 use palisade_benches::stopwatch::Stopwatch;
-use palisade_engine::engine::{Engine, Partition, ShardIndex};
-use palisade_engine::partition::PartitionSettings;
+use palisade_engine::{Engine, Partition, PartitionSettings, ShardIndex};
 
 /// A workload, and how its CPU time is reported.
 struct Load {

@@ -19,15 +19,13 @@ use palisade_benches::load::{AppendWork, Caller, OpenLog, append_many, batch_of}
 use palisade_benches::ratio::{Comparison, RatioTable, is_measuring, is_tracking, scaled};
 use palisade_benches::scratch::Scratch;
 use palisade_benches::stopwatch::Stopwatch;
-use palisade_engine::engine::{Coordinator, Engine, Lease};
-use palisade_engine::format::{Descriptor, Member, Policy, ReplicaSet};
+use palisade_engine::cluster::{Coordinator, Descriptor, Grant, Lease, Member, Policy, ReplicaSet};
 use palisade_engine::id::{Epoch, NodeId, PartitionId, PartitionIndex, StreamId};
 use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::Clock;
-use palisade_engine::partition::admission_clock::AdmissionClock;
-use palisade_engine::partition::authority::{LeaseRule, Ownership, Standing};
-use palisade_engine::partition::lease::SharedLease;
-use palisade_engine::partition::{Grant, LeaseTerm, PartitionSettings, PartitionSpec};
+use palisade_engine::{Engine, PartitionSettings, PartitionSpec};
+use palisade_engine_io::admission_clock::AdmissionClock;
+use palisade_engine_protocol::{LeaseRule, LeaseTerm, Ownership, SharedLease, Standing};
 
 const DECISIONS: u64 = 1_000_000;
 const APPENDS: u64 = 50_000;

@@ -15,7 +15,7 @@ use palisade_benches::placement::Placed;
 use palisade_benches::ratio::{Comparison, RatioTable, is_measuring, scaled};
 use palisade_benches::raw_ring::{DeviceCounter, RawFile, RawOperation, RawRing, RawWork};
 use palisade_benches::scratch::Scratch;
-use palisade_engine::partition::PartitionSettings;
+use palisade_engine::PartitionSettings;
 
 /// The bytes of one round: four segments of the default size.
 const ROUND_BYTES: u64 = 256 << 20;

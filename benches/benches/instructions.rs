@@ -17,11 +17,10 @@ use anyhow::{Context, bail};
 use palisade_benches::instructions::{Baseline, Verdict, total_of};
 use palisade_benches::load::{AppendWork, append_many, batch_of};
 use palisade_benches::scratch::Scratch;
-use palisade_engine::engine::{Engine, EngineConfig};
 use palisade_engine::id::PartitionName;
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::io::simulated::{SimulatedMachine, SimulatedRuntime};
-use palisade_engine::partition::PartitionSettings;
+use palisade_engine::{Engine, EngineConfig, PartitionSettings};
+use palisade_engine_io::simulated::{SimulatedMachine, SimulatedRuntime};
 
 /// Set to `case:appends` for the process that runs under callgrind.
 const CHILD: &str = "PALISADE_INSTRUCTIONS_CHILD";

@@ -21,8 +21,8 @@ use palisade_benches::ratio::{Comparison, RatioTable, is_measuring, is_wanted, s
 use palisade_benches::raw_ring::disk_bytes;
 use palisade_benches::scratch::Scratch;
 use palisade_benches::stopwatch::{Stopwatch, pause};
-use palisade_engine::engine::{Engine, Partition};
 use palisade_engine::id::Offset;
+use palisade_engine::{Engine, Partition};
 use rustix::time::{ClockId, clock_gettime};
 
 const IDLE_PARTITIONS: u64 = 100_000;

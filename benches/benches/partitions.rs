@@ -25,8 +25,7 @@ use palisade_benches::ratio::{
 };
 use palisade_benches::raw_ring::{DeviceCounter, RawFile, RawOperation, RawRing, RawWork};
 use palisade_benches::scratch::Scratch;
-use palisade_engine::engine::{Engine, Partition};
-use palisade_engine::partition::PartitionSettings;
+use palisade_engine::{Engine, Partition, PartitionSettings};
 
 const PARTITIONS: [u64; 2] = [10_000, 100_000];
 const CALLERS: usize = 64;

@@ -31,10 +31,9 @@ use palisade_benches::ratio::{Comparison, RatioTable, is_measuring, is_tracking,
 use palisade_benches::raw_ring::{RawFile, RawOperation, RawRing, RawWork};
 use palisade_benches::scratch::{Scratch, files_below};
 use palisade_benches::stopwatch::Stopwatch;
-use palisade_engine::engine::Partition;
-use palisade_engine::format::{FIRST_GROUP_POSITION, GROUP_HEADER_BYTES};
 use palisade_engine::id::{BLOCK_BYTES, Offset, PartitionId, PartitionIndex};
-use palisade_engine::partition::{PartitionSettings, PartitionSpec, Read, Verification};
+use palisade_engine::{Partition, PartitionSettings, PartitionSpec, Read, Verification};
+use palisade_engine_format::{FIRST_GROUP_POSITION, GROUP_HEADER_BYTES};
 
 const READ_BYTES: usize = 1 << 20;
 const GROUP_BYTES: usize = 64 << 10;
@@ -194,7 +193,7 @@ fn compare_cold(table: &mut RatioTable, log: &OpenLog, raw: &mut RawSegments, wh
     }
 }
 
-/// Reads everything through a [`Reader`](palisade_engine::engine::Reader).
+/// Reads everything through a [`Reader`](palisade_engine::Reader).
 async fn read_all(
     partition: Partition,
     is_mapped: bool,

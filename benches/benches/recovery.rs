@@ -23,9 +23,8 @@ use palisade_benches::ratio::{Comparison, RatioTable, is_measuring, is_tracking,
 use palisade_benches::raw_ring::{RawFile, RawOperation, RawRing, RawWork};
 use palisade_benches::scratch::{Scratch, copy_directory, drop_pages, files_below};
 use palisade_benches::stopwatch::Stopwatch;
-use palisade_engine::engine::Engine;
 use palisade_engine::id::PartitionName;
-use palisade_engine::partition::PartitionSettings;
+use palisade_engine::{Engine, PartitionSettings};
 
 /// As many as get segment files from the start.
 const CRASH_PARTITIONS: u64 = 4;

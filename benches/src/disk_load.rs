@@ -8,9 +8,9 @@ use std::time::Duration;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use palisade_engine::id::Position;
 use palisade_engine::io::disk::{Disk, DiskFile, OpenMode, WriteMode};
-use palisade_engine::io::ring::RingRuntime;
 use palisade_engine::io::transport::Transport;
 use palisade_engine::io::{Environment, ShardMain, ThreadOptions};
+use palisade_engine_io::ring::RingRuntime;
 
 use crate::raw_ring::{RawOperation, RawWork};
 use crate::stopwatch::Stopwatch;

@@ -10,10 +10,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use palisade_engine::engine::{Append, Engine, Partition, ShardIndex};
-use palisade_engine::format::{GROUP_HEADER_BYTES, RecordBatch};
+use palisade_engine::error::AppendError;
 use palisade_engine::id::{BLOCK_BYTES, Offset, PartitionName};
-use palisade_engine::partition::{AppendError, AppendOptions, PartitionSettings, Read, Wait};
+use palisade_engine::{
+    Append, AppendOptions, Engine, Partition, PartitionSettings, Read, RecordBatch, ShardIndex,
+    Wait,
+};
+use palisade_engine_format::GROUP_HEADER_BYTES;
 
 use crate::executor::block_on;
 use crate::raw_ring::fill_with_noise;

@@ -4,7 +4,7 @@
 //! then compete. A real application would reserve cores for its callers. The raw ring runs on the
 //! shard's core, so that both sides are equally close to the device's interrupts.
 
-use palisade_engine::engine::Engine;
+use palisade_engine::Engine;
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 
 /// Pins the current thread, and restores its affinity when dropped.

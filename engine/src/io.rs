@@ -23,5 +23,7 @@ pub use palisade_engine_io::{
     ThreadOptions, arena, clock, disk, probe_storage, runtime, tls, transport,
 };
 
-#[doc(hidden)]
-pub use crate::compat::io::*;
+#[doc(inline)]
+pub use crate::handles::LockedFile;
+#[doc(inline)]
+pub use crate::shard::as_other_thread;

@@ -83,22 +83,16 @@ pub mod offline;
 pub mod queue;
 pub mod status;
 pub mod transactions;
+pub mod transfer;
 
 // The implementation. Imports point down: handles > shard > partition > replica > the inner crates.
-// The hidden modules are public because every released path must keep compiling.
-mod compat;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;
 mod handles;
-#[doc(hidden)]
-pub mod partition;
-#[doc(hidden)]
-pub mod replica;
-#[doc(hidden)]
-pub mod shard;
-#[doc(hidden)]
-pub mod transfer;
+mod partition;
+mod replica;
+mod shard;
 
 #[doc(inline)]
 pub use crate::handles::{
@@ -106,10 +100,14 @@ pub use crate::handles::{
     EngineConfig, IoChoice, MappedSegment, OwnershipEvent, OwnershipEvents, Partition, Reader,
     RecordStream, Reservation, SHARDS_MAX, ShardIndex, Subscription, shard_of,
 };
-#[doc(hidden)]
-pub use compat::{engine, format, segment};
+#[doc(inline)]
+pub use crate::partition::{
+    Appended, EpochEnd, Freshness, Isolation, LogBounds, Read, ReadAnswer, Verification, Wait,
+};
 #[doc(inline)]
 pub use palisade_engine_format::WallTime;
+#[doc(inline)]
+pub use palisade_engine_format::Watermarks;
 #[doc(inline)]
 pub use palisade_engine_format::id;
 #[doc(inline)]
@@ -124,19 +122,8 @@ pub use palisade_engine_format::{
     PayloadRecords, Producer, RECORDS_PER_BATCH_MAX, Record, RecordBatch, RecordBatchBuilder,
     RecordLayout, Records, StoredBatch, StoredRecord,
 };
-// Released at the root, and documented in `error`.
-#[doc(hidden)]
-pub use crate::partition::AppendError;
-#[doc(inline)]
-pub use crate::partition::{
-    Appended, EpochEnd, Freshness, Isolation, LogBounds, Read, ReadAnswer, Verification, Wait,
-};
-#[doc(inline)]
-pub use palisade_engine_format::Watermarks;
 #[doc(inline)]
 pub use palisade_engine_protocol::{AppendOptions, Durability, Sequences};
-#[doc(hidden)]
-pub use palisade_engine_store::ReadError;
 #[doc(inline)]
 pub use palisade_engine_store::{
     PartitionSettings, PartitionSpec, RetentionLimits, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN,

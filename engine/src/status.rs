@@ -13,8 +13,6 @@
 //! All of them are plain values. Except for `close`, these calls never wait for a shard.
 
 #[doc(hidden)]
-pub use crate::compat::partition::CopyFault;
-#[doc(hidden)]
 pub use crate::handles::PartitionCounts;
 #[doc(inline)]
 pub use crate::handles::{

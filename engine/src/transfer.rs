@@ -1,5 +1,5 @@
 //! Copies batches out of one log and into another, at the same offsets. This is the engine's part
-//! of a backup, and has no stable API.
+//! of a backup. It changes with the backup's needs, so applications use `palisade-backup` instead.
 
 use std::ops::Range;
 
@@ -25,35 +25,53 @@ const FILLER: &[u8] = b"PFILLER";
 /// Committed batches, and the compaction marks that held during the whole read.
 #[derive(Debug)]
 pub struct Exported {
+    /// The batches, in the order of their offsets.
     pub batches: Vec<StoredBatch>,
+    /// The offset below which compaction may have removed tombstones.
     pub purged: u64,
+    /// The offset up to which compaction has removed replaced records.
     pub cleaned: u64,
+    /// The offset below which compaction may have removed records.
     pub horizon: u64,
 }
 
 /// The append times that imported batches get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AppendTimes {
+    /// The times that the batches had in their first log.
     Original,
+    /// The time of the import.
     New,
 }
 
+/// The reason why an import has stopped.
 #[derive(Debug, thiserror::Error)]
 pub enum ImportError {
+    /// The log does not end where the import has left it.
     #[error("another writer has changed the log, which now ends at offset {end}")]
-    Diverged { end: Offset },
+    Diverged {
+        /// The end of the log.
+        end: Offset,
+    },
+    /// A stream with another id has the name.
     #[error("another stream has this name")]
     NameTaken,
+    /// The partition could not be created.
     #[error(transparent)]
     Create(#[from] CreateError),
+    /// The input is damaged.
     #[error(transparent)]
     Format(#[from] FormatError),
+    /// A batch could not be built.
     #[error(transparent)]
     Batch(#[from] BatchError),
+    /// The log refused a batch.
     #[error(transparent)]
     Append(#[from] AppendError),
+    /// The log could not be read.
     #[error(transparent)]
     Read(#[from] ReadError),
+    /// The log could not be trimmed or configured.
     #[error(transparent)]
     Change(#[from] ChangeError),
 }
@@ -74,6 +92,7 @@ pub fn split(mut bytes: Bytes) -> Result<Vec<StoredBatch>, FormatError> {
 pub struct Truncations(TruncationWatch);
 
 impl Truncations {
+    /// Starts to watch a partition.
     pub fn of(partition: &Partition) -> Truncations {
         Truncations(partition.watch_truncations())
     }

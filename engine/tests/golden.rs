@@ -14,20 +14,21 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
-use palisade_engine::format::{
-    ActiveSegment, BatchHeader, BatchStamp, Chain, Checkpoint, ClosedSegment, CopyList, Descriptor,
-    DirectoryMode, Doubt, DurableMark, EpochStart, FRAME_HEADER_BYTES, Footer, FrameEntry,
-    FrameHeader, FrameSequence, GROUP_HEADER_BYTES, GroupHeader, Identity, IndexEntry,
-    JournalHeader, JournalMark, LedgerEntry, LostEnd, Member, NextSegment, Policy, Producer,
-    ProducerEntry, QuarantinedRange, RecordBatch, ReplicaSet, SegmentHeader, SegmentPoint,
-    SegmentState, StoredBatch, StoredSettings, believe_slots, decode_copy_list, decode_ledger,
-    encode_copy_list, encode_ledger, place_checkpoint,
-};
+use palisade_engine::cluster::{Descriptor, Member, Policy, ReplicaSet};
 use palisade_engine::id::{
     BLOCK_BYTES, BootId, Epoch, JournalId, NodeId, Offset, PartitionId, PartitionIndex, Position,
     SegmentId, StorageId, StreamId, StreamName,
 };
 use palisade_engine::io::clock::WallTime;
+use palisade_engine::{Producer, RecordBatch, StoredBatch};
+use palisade_engine_format::{
+    ActiveSegment, BatchHeader, BatchStamp, Chain, Checkpoint, ClosedSegment, CopyList,
+    DirectoryMode, DurableMark, EpochStart, FRAME_HEADER_BYTES, Footer, FrameEntry, FrameHeader,
+    FrameSequence, GROUP_HEADER_BYTES, GroupHeader, Identity, IndexEntry, JournalHeader,
+    JournalMark, LedgerEntry, LostEnd, NextSegment, ProducerEntry, QuarantinedRange, SegmentHeader,
+    SegmentPoint, SegmentState, StoredSettings, SuspectFlags as Doubt, believe_slots,
+    decode_copy_list, decode_ledger, encode_copy_list, encode_ledger, place_checkpoint,
+};
 
 /// The chain value after the segment's seed and one CRC, computed independently of this crate.
 const GOLDEN_CHAIN: u64 = 0xc897_7871_6a08_4bc3;
@@ -373,7 +374,7 @@ fn golden_checkpoint_and_identity_decode() {
     assert_eq!(decode_ledger(&golden("ledger.v1.bin")).unwrap(), [promise()]);
     assert_eq!(decode_copy_list(&golden("copy_list.v1.bin")).unwrap(), copies());
     let file = match place_checkpoint(&checkpoint(7), 0) {
-        palisade_engine::format::SlotWrite::NewFile { bytes } => bytes,
+        palisade_engine_format::SlotWrite::NewFile { bytes } => bytes,
         in_place => panic!("{in_place:?}"),
     };
     let slot_bytes = file.len() / 2;

@@ -7,7 +7,7 @@ use palisade_sidecar_metadata::fuzzing::round_trip;
 use palisade_sidecar_metadata::wire::{session, users};
 
 use crate::admin::guard::token_of;
-use crate::agent::NodeIdentity;
+use crate::agent::directory::identity::NodeIdentity;
 use crate::agent::directory::{history, state_file};
 
 pub use palisade_sidecar_metadata::fuzzing::{access_for, data_frame, session_frame};

@@ -95,26 +95,18 @@ pub mod security;
 pub mod types;
 
 // The implementation. Outside tests, a module imports only modules to its right:
-// types > agent, voter > client > admin. Some modules are public because the tools and the tests
-// use them, and because every released path must keep compiling.
-#[doc(hidden)]
-pub mod agent;
-#[doc(hidden)]
-mod compat;
+// types > agent, voter > client > admin.
+mod agent;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;
 mod sync_future;
-#[doc(hidden)]
-pub mod voter;
-
-#[doc(hidden)]
-pub use compat::{role, session, state, wire};
+mod voter;
 
 #[doc(inline)]
 pub use agent::{
-    IdentityError, LabelError, NodeAgent, NodeConfig, NodeError, NodeOptions, Routes, RoutingTable,
-    StopReport, StreamRoute,
+    IdentityError, LabelError, LeaseAccount, NodeAgent, NodeConfig, NodeError, NodeOptions,
+    NodeTransactions, Routes, RoutingTable, SimulatedNode, StopReport, StreamRoute,
 };
 #[doc(inline)]
 pub use palisade_sidecar_metadata::timings::Timings;
@@ -125,10 +117,8 @@ pub use palisade_sidecar_voter::member::{StartError, VoterConfig, VoterOptions};
 #[doc(inline)]
 pub use voter::Voter;
 
-/// The release of Palisade that this library belongs to, such as `0.4.0`.
-///
-/// The version of the crate stays at 0.1.x, so that Cargo accepts every release as an update.
-pub const RELEASE: &str = env!("PALISADE_RELEASE");
+/// The release of Palisade that this library belongs to, such as `0.5.0`.
+pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
 
 /// Returns a random UUID from the operating system. Under `palisade-testkit` it comes from the
 /// seed, so a broker that takes its ids from here can be replayed.

@@ -13,7 +13,7 @@
 pub use palisade_sidecar_metadata::state::{
     CompactionConfig, Duty, FailedCopies, FailedCopy, GROUPS_SUFFIX, KAFKA_GROUPS_STREAM, Kept,
     KeptBecause, LABEL_BYTES_MAX, Location, OperationId, Policy, Progress, QueueConfig, Reason,
-    Refusal, ReplicaFault, Stage, StreamKind, TRANSACTIONS_STREAM,
+    Refusal, ReplicaFault, Stage, StreamKind, TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM,
 };
 #[doc(inline)]
 pub use palisade_sidecar_metadata::status::node::{
@@ -30,9 +30,7 @@ pub use palisade_sidecar_metadata::wire::{
     hello::{HelloRefusal, Lane},
     port::Port,
     session::MetadataPoint,
+    transactions::{Claim, JoinedPartition},
 };
 #[doc(inline)]
 pub use palisade_sidecar_voter::member::{ReplicaCopy, ReplicaState, ReplicaStatus, Tolerance};
-
-#[doc(hidden)]
-pub use crate::compat::state::CopyFault;

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use crate::harness::{TIMEOUT, TWO_SECONDS, Voters, admit, register, until};
+use palisade_sidecar::Voter;
 use palisade_sidecar::admin::{
     AdminAnswer, AdminChange, AdminClient, AdminError, ConfigureRequest, CreateStreamRequest,
 };
-use palisade_sidecar::state::{Command, OperationId, Policy, StreamKind};
-use palisade_sidecar::voter::Voter;
+use palisade_sidecar::types::{OperationId, Policy, StreamKind};
+use palisade_sidecar_metadata::state::Command;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::Instant;
 

@@ -8,12 +8,14 @@ use palisade_sidecar::client::{
     DataClient, DataClientConfig, DataError, PartitionReader, ProducerClient, ReadGroup,
     ReceivedBatch, Record, RecordBatch, WallTime,
 };
-use palisade_sidecar::state::Policy;
-use palisade_sidecar::wire::data::{AppendRequest, ReadRequest, Request, Response, head, split};
-use palisade_sidecar::wire::frame::{DATA_FRAME_BYTES_MAX, read_frame, write_frame};
-use palisade_sidecar::wire::hello::{Hello, HelloAnswer};
-use palisade_sidecar::wire::session::PartitionKey;
+use palisade_sidecar::types::Policy;
 use palisade_sidecar::{NodeAgent, NodeConfig};
+use palisade_sidecar_metadata::wire::data::{
+    AppendRequest, ReadRequest, Request, Response, head, split,
+};
+use palisade_sidecar_metadata::wire::frame::{DATA_FRAME_BYTES_MAX, read_frame, write_frame};
+use palisade_sidecar_metadata::wire::hello::{Hello, HelloAnswer};
+use palisade_sidecar_metadata::wire::session::PartitionKey;
 use std::time::Duration;
 use tokio::net::TcpStream;
 

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use palisade_engine::error::ReadError;
 use palisade_engine::{AppendOptions, Offset, OwnershipEvent, OwnershipEvents, Read, RecordBatch};
 use palisade_sidecar::client::{ClientError, DataError};
-use palisade_sidecar::state::{Command, Policy, Refusal};
+use palisade_sidecar::types::{Policy, Refusal};
 use palisade_sidecar::{LabelError, NodeAgent, NodeOptions, Routes, RoutingTable};
+use palisade_sidecar_metadata::state::Command;
 use tokio::time::timeout;
 
 use crate::harness::cluster::{Cluster, batch};

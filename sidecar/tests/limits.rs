@@ -4,8 +4,11 @@
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
-use palisade_sidecar::role::{Answer, MetadataRole, Timings};
-use palisade_sidecar::state::{Command, NODES_MAX, PARTITIONS_MAX, Refusal, STREAMS_MAX};
+use palisade_sidecar::Timings;
+use palisade_sidecar::types::Refusal;
+use palisade_sidecar_metadata::state::{Command, NODES_MAX, PARTITIONS_MAX, STREAMS_MAX};
+use palisade_sidecar_metadata::status::Answer;
+use palisade_sidecar_voter::member::MetadataRole;
 use palisade_test_host::sweep::Sweep;
 
 use crate::harness::{TIMEOUT, Voters, create, register};

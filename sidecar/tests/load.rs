@@ -4,8 +4,9 @@
 use std::time::Duration;
 
 use palisade_cluster::VoterThreads;
-use palisade_sidecar::agent::SimulatedNode;
-use palisade_sidecar::role::{Answer, Timings};
+use palisade_sidecar::SimulatedNode;
+use palisade_sidecar::Timings;
+use palisade_sidecar_metadata::status::Answer;
 use tokio::sync::watch;
 use tokio::task::{JoinSet, block_in_place};
 use tokio::time::Instant;

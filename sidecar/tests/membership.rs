@@ -4,10 +4,11 @@
 use std::time::Duration;
 
 use palisade_cluster::free_address;
-use palisade_sidecar::role::{
-    Answer, MetadataRole, Timings, VoterChange, VoterConfig, VoterRequest,
-};
-use palisade_sidecar::state::{OperationId, Refusal, VOTERS_MAX};
+use palisade_sidecar::types::{OperationId, Refusal, VoterChange};
+use palisade_sidecar::{Timings, VoterConfig};
+use palisade_sidecar_metadata::state::VOTERS_MAX;
+use palisade_sidecar_metadata::status::{Answer, VoterRequest};
+use palisade_sidecar_voter::member::MetadataRole;
 use tokio::time::Instant;
 
 use crate::harness::{TIMEOUT, TWO_SECONDS, Voters, admit, create, register, until};

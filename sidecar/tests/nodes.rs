@@ -10,15 +10,16 @@ use crate::harness::{TIMEOUT, TWO_SECONDS, admit, create, timings, until};
 use palisade_sidecar::admin::{
     AdminAnswer, AdminClient, AdminServer, CreateStreamRequest, VoterAdmin,
 };
-use palisade_sidecar::agent::{NodeAgent, NodeConfig, NodeError};
 use palisade_sidecar::client::{
     AppendOptions, ClientError, DataClient, DataClientConfig, DataError, Producer, ProducerClient,
 };
-use palisade_sidecar::role::{Answer, Timings};
-use palisade_sidecar::state::{Command, Policy, Refusal};
-use palisade_sidecar::wire::data::{Request, head};
-use palisade_sidecar::wire::frame::{HELLO_BYTES_MAX, read_frame, write_frame};
-use palisade_sidecar::wire::hello::Hello;
+use palisade_sidecar::types::{Policy, Refusal};
+use palisade_sidecar::{NodeAgent, NodeConfig, NodeError, Timings};
+use palisade_sidecar_metadata::state::Command;
+use palisade_sidecar_metadata::status::Answer;
+use palisade_sidecar_metadata::wire::data::{Request, head};
+use palisade_sidecar_metadata::wire::frame::{HELLO_BYTES_MAX, read_frame, write_frame};
+use palisade_sidecar_metadata::wire::hello::Hello;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, timeout};
 

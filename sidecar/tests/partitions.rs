@@ -6,8 +6,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::harness::{TIMEOUT, TWO_SECONDS, Voters, admit, create, register, until};
-use palisade_sidecar::role::{Answer, MetadataRole};
-use palisade_sidecar::state::Refusal;
+use palisade_sidecar::types::Refusal;
+use palisade_sidecar_metadata::status::Answer;
+use palisade_sidecar_voter::member::MetadataRole;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;

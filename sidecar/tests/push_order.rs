@@ -4,13 +4,13 @@
 use std::time::Duration;
 
 use crate::harness::{TIMEOUT, timings, until};
-use palisade_sidecar::agent::{NodeAgent, NodeConfig};
-use palisade_sidecar::role::SESSION_MAGIC;
-use palisade_sidecar::wire::frame::{MESSAGE_BYTES_MAX, receive, send};
-use palisade_sidecar::wire::hello::{Hello, HelloAnswer, Lane, Welcome};
-use palisade_sidecar::wire::session::{
-    FromNode, FromVoter, GrantChange, GrantFrame, MetadataPoint, NotLeading, PartitionKey, Policy,
-    Push, Registered, Renewal, RenewalAnswer, RenewalOutcome, Replica, Retention,
+use palisade_sidecar::types::{Lane, MetadataPoint};
+use palisade_sidecar::{NodeAgent, NodeConfig};
+use palisade_sidecar_metadata::wire::frame::{MESSAGE_BYTES_MAX, receive, send};
+use palisade_sidecar_metadata::wire::hello::{Hello, HelloAnswer, SESSION_MAGIC, Welcome};
+use palisade_sidecar_metadata::wire::session::{
+    FromNode, FromVoter, GrantChange, GrantFrame, NotLeading, PartitionKey, Policy, Push,
+    Registered, Renewal, RenewalAnswer, RenewalOutcome, Replica, Retention,
 };
 use tempfile::TempDir;
 use tokio::io::AsyncReadExt;

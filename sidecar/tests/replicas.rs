@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use palisade_engine::engine::ShardIndex;
+use palisade_engine::ShardIndex;
+use palisade_sidecar::Timings;
 use palisade_sidecar::admin::can_stop;
 use palisade_sidecar::client::DataClient;
-use palisade_sidecar::role::{MetadataRole, Timings};
-use palisade_sidecar::state::{
-    AlterStream, Command, Duty, Kept, KeptBecause, NodeId, Partition, PartitionId, Policy, Reason,
-    Refusal, View,
+use palisade_sidecar::types::{Duty, Kept, KeptBecause, Policy, Reason, Refusal, ReplicaFault};
+use palisade_sidecar_metadata::state::{
+    AlterStream, Command, NodeId, Partition, PartitionId, View,
 };
-use palisade_sidecar::types::ReplicaFault;
+use palisade_sidecar_voter::member::MetadataRole;
 use tokio::time::Instant;
 
 use crate::harness::cluster::{Cluster, append, append_retrying, read_all};

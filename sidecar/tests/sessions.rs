@@ -3,15 +3,16 @@
 
 use std::time::Duration;
 
-use palisade_sidecar::role::{Answer, SESSION_MAGIC};
-use palisade_sidecar::session::SessionStatus;
-use palisade_sidecar::state::{Command, Duty, Refusal};
-use palisade_sidecar::wire::frame::{MESSAGE_BYTES_MAX, receive, send};
-use palisade_sidecar::wire::hello::{Hello, HelloAnswer, HelloRefusal, Lane};
-use palisade_sidecar::wire::session::{
+use palisade_sidecar::types::{Duty, HelloRefusal, Lane, Refusal};
+use palisade_sidecar_metadata::state::Command;
+use palisade_sidecar_metadata::status::Answer;
+use palisade_sidecar_metadata::wire::frame::{MESSAGE_BYTES_MAX, receive, send};
+use palisade_sidecar_metadata::wire::hello::{Hello, HelloAnswer, SESSION_MAGIC};
+use palisade_sidecar_metadata::wire::session::{
     FromNode, FromVoter, GrantChange, GrantFrame, Lookup, LookupAnswer, Push, Registered,
     Registration, RegistrationRefusal, Renewal, RenewalAnswer, RenewalOutcome,
 };
+use palisade_sidecar_voter::session::SessionStatus;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};

@@ -6,13 +6,14 @@ use palisade_sidecar::client::{
     ClientError, DataClient, DataClientConfig, DataError, Decision, GroupClient, TransactionCalls,
     TransactionClient, TransactionState,
 };
-use palisade_sidecar::role::Answer;
-use palisade_sidecar::state::{Command, Policy, Refusal};
-use palisade_sidecar::types::TRANSACTIONS_STREAM;
-use palisade_sidecar::wire::frame::{receive, send};
-use palisade_sidecar::wire::hello::{Hello, HelloAnswer, Lane};
-use palisade_sidecar::wire::session::{FromNode, FromVoter, Registration, RegistrationRefusal};
-use palisade_sidecar_metadata::wire::hello::SESSION_MAGIC;
+use palisade_sidecar::types::{Lane, Policy, Refusal, TRANSACTIONS_STREAM};
+use palisade_sidecar_metadata::state::Command;
+use palisade_sidecar_metadata::status::Answer;
+use palisade_sidecar_metadata::wire::frame::{receive, send};
+use palisade_sidecar_metadata::wire::hello::{Hello, HelloAnswer, SESSION_MAGIC};
+use palisade_sidecar_metadata::wire::session::{
+    FromNode, FromVoter, Registration, RegistrationRefusal,
+};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};

@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use crate::harness::{TIMEOUT, TWO_SECONDS, Voters, admit, create, register, until};
-use palisade_sidecar::role::{Answer, MetadataRole, StartError};
-use palisade_sidecar::state::{OperationId, Refusal};
+use palisade_sidecar::StartError;
+use palisade_sidecar::types::{OperationId, Refusal};
+use palisade_sidecar_metadata::status::Answer;
+use palisade_sidecar_voter::member::MetadataRole;
 use tokio::time::Instant;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

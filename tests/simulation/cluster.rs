@@ -1,6 +1,6 @@
 //! A few seeds of the cluster simulation. The `simulate` binary runs any number.
 
-use palisade_engine::replica::rules::Rule as EngineRule;
+use palisade_engine_format::rules::Rule as EngineRule;
 use palisade_tests::simulation::mutations::{Rule, mutate_abstract, mutate_engine};
 use palisade_tests::simulation::{Coverage, REPLICATED, simulate};
 

@@ -7,21 +7,21 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
-use palisade_engine::format::{
-    BatchStamp, Chain, DurableMark, GROUP_HEADER_BYTES, NextSegment, SegmentHeader, SegmentPoint,
-};
 use palisade_engine::id::{NodeId, PartitionIndex, SegmentId, StreamId};
 use palisade_engine::io::arena::{Arena, Extent};
 use palisade_engine::io::disk::{Disk, DiskFile, OpenMode, WriteMode};
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::io::simulated::{
+use palisade_engine::{Epoch, Offset, PartitionId, RecordBatch, WallTime};
+use palisade_engine_format::{
+    BatchStamp, Chain, DurableMark, GROUP_HEADER_BYTES, NextSegment, SegmentHeader, SegmentPoint,
+};
+use palisade_engine_io::simulated::{
     PowerLoss, SimulatedDisk, SimulatedFile, SimulatedRuntime, SimulatedStorage,
 };
-use palisade_engine::segment::{
+use palisade_engine_store::{
     ReservedWrite, ScanRange, ScanReport, SegmentWriter, Tail, make_segment, open_segment,
     scan_segment, segment_path,
 };
-use palisade_engine::{Epoch, Offset, PartitionId, RecordBatch, WallTime};
 
 const PARTITION: PartitionId = PartitionId { stream: StreamId(7), index: PartitionIndex(0) };
 const SEGMENT: SegmentId = SegmentId(0x5e6);

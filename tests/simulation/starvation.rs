@@ -12,10 +12,10 @@ use futures_util::future::join_all;
 use palisade_engine::compaction::Compaction;
 use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
-use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::{
     AppendOptions, Engine, Partition, Read, Record, RecordBatch, Setting, Subscription,
 };
+use palisade_engine_io::simulated::{Fault, FaultKind};
 use palisade_tests::world::name;
 use palisade_tests::{FailureContext, SimulatedWorld, SlowPartitions, Sweep, World};
 

@@ -8,10 +8,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use palisade_engine::error::{AppendError, ChangeError, ReadError};
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::io::simulated::FaultKind;
 use palisade_engine::{
     AppendOptions, Durability, Engine, Offset, Partition, Read, RecordBatch, Wait,
 };
+use palisade_engine_io::simulated::FaultKind;
 
 use crate::model::Model;
 use crate::world::{NEIGHBOURS_RECORD, Opened, World, boundaries, read_all, seeds};

@@ -10,8 +10,8 @@ use std::rc::Rc;
 use bytes::Bytes;
 use futures_util::future::{Either, select};
 use palisade_engine::error::{OpenError, ReadError};
-use palisade_engine::io::simulated::{PowerLoss, SimulatedMachine, SimulatedRuntime};
 use palisade_engine::{Engine, EngineConfig, Offset, Partition, PartitionId, PartitionName, Read};
+use palisade_engine_io::simulated::{PowerLoss, SimulatedMachine, SimulatedRuntime};
 use palisade_tests::simulated::open_simulated;
 pub(crate) use palisade_tests::simulated::seed_range;
 

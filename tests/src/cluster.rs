@@ -19,13 +19,13 @@ use palisade_engine::cluster::{
 };
 use palisade_engine::id::{NodeId, PartitionIndex, StreamId};
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::io::simulated::{
-    PowerLoss, SimulatedMachine, SimulatedNetwork, SimulatedRuntime, SimulatedStorage,
-};
-use palisade_engine::replica::rules::Rules;
 use palisade_engine::status::PartitionStatus;
 use palisade_engine::{
     AppendOptions, Engine, EngineConfig, Epoch, Partition, PartitionId, PartitionSpec,
+};
+use palisade_engine_format::rules::Rules;
+use palisade_engine_io::simulated::{
+    PowerLoss, SimulatedMachine, SimulatedNetwork, SimulatedRuntime, SimulatedStorage,
 };
 
 use crate::workload::batch;

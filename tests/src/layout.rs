@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::path::PathBuf;
 
-use palisade_engine::format::{FIRST_GROUP_POSITION, GroupHeader};
+use palisade_engine_format::{FIRST_GROUP_POSITION, GroupHeader};
 
 use crate::world::World;
 

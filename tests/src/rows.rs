@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use palisade_engine::PartitionId;
-use palisade_engine::format::{
+use palisade_engine::io::disk::DiskOperation;
+use palisade_engine_format::{
     Checkpoint, DirectoryMode, Identity, SlotWrite, encode_copy_list, place_checkpoint,
 };
-use palisade_engine::io::disk::DiskOperation;
-use palisade_engine::io::simulated::{Fault, FaultKind};
+use palisade_engine_io::simulated::{Fault, FaultKind};
 
 use crate::world::World;
 

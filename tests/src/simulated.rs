@@ -13,12 +13,12 @@ use palisade_engine::io::Environment;
 use palisade_engine::io::arena::Arena;
 use palisade_engine::io::disk::{Disk, DiskError, DiskFile, OpenMode};
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::io::simulated::{
+use palisade_engine::{Engine, EngineConfig};
+use palisade_engine_format::rules::Rules;
+use palisade_engine_io::simulated::{
     PowerLoss, SimulatedDisk, SimulatedMachine, SimulatedRuntime, SimulatedStorage,
     SimulatedTransport,
 };
-use palisade_engine::replica::rules::Rules;
-use palisade_engine::{Engine, EngineConfig};
 
 use crate::Sweep;
 use crate::world::{World, small_segments};

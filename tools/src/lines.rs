@@ -2,7 +2,7 @@
 
 use std::io::{self, BufRead, Read};
 
-use palisade_engine::format::BATCH_BYTES_MAX;
+use palisade_engine::BATCH_BYTES_MAX;
 
 /// No record is longer than a batch. The batch builders check the exact limit, which is a little
 /// lower.

@@ -7,10 +7,9 @@ use std::time::Duration;
 
 use crate::harness::Cluster;
 use palisade_sidecar::client::{ClientError, DataClient, DataClientConfig};
-use palisade_sidecar::role::SESSION_MAGIC;
-use palisade_sidecar::wire::WireError;
-use palisade_sidecar::wire::frame::{HELLO_BYTES_MAX, receive, send};
-use palisade_sidecar::wire::hello::{Hello, HelloAnswer, HelloRefusal, Lane};
+use palisade_sidecar::types::{HelloRefusal, Lane, WireError};
+use palisade_sidecar_metadata::wire::frame::{HELLO_BYTES_MAX, receive, send};
+use palisade_sidecar_metadata::wire::hello::{Hello, HelloAnswer, SESSION_MAGIC};
 use serde_json::{Value, json};
 
 /// A port that receives garbage either closes or waits for more. The test waits this long for its

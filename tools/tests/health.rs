@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use palisade_sidecar::client::{AppendOptions, DataClient, DataClientConfig};
-use palisade_sidecar::wire::records::RecordBatch;
+use palisade_sidecar_metadata::wire::records::RecordBatch;
 use palisade_test_host::mounted::{EXT4, FileSystem, Mounted};
 use serde_json::Value;
 

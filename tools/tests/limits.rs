@@ -4,8 +4,8 @@
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 
-use palisade_sidecar::wire::data::{Request, head};
-use palisade_sidecar::wire::hello::Hello;
+use palisade_sidecar_metadata::wire::data::{Request, head};
+use palisade_sidecar_metadata::wire::hello::Hello;
 use serde_json::json;
 
 use crate::harness::Cluster;

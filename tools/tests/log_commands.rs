@@ -196,7 +196,7 @@ fn directory_in_use_is_refused_with_its_own_exit_code() {
     append(&directory, b"one\n");
     let engine = palisade_engine::Engine::builder(&directory)
         .shards(1)
-        .io(palisade_engine::engine::IoChoice::Auto)
+        .io(palisade_engine::IoChoice::Auto)
         .open()
         .unwrap();
 
@@ -273,7 +273,7 @@ fn wrong_usage_exits_with_two() {
 fn killed(directory: &Path, copy: &Path, records: u32) {
     let engine = palisade_engine::Engine::builder(directory)
         .shards(1)
-        .io(palisade_engine::engine::IoChoice::Auto)
+        .io(palisade_engine::IoChoice::Auto)
         .open()
         .unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();

@@ -7,7 +7,7 @@ use crate::harness::history::append_one;
 use crate::harness::partitions::{NODES, change, create, owned, owner};
 use crate::harness::{Cluster, TIMEOUT, TWO_SECONDS};
 use palisade_sidecar::client::{AppendOptions, DataClient, DataClientConfig};
-use palisade_sidecar::wire::records::RecordBatch;
+use palisade_sidecar_metadata::wire::records::RecordBatch;
 use serde_json::{Value, json};
 
 /// A blocking client for the data port of `n1`.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::harness::{Answer, Cluster, TWO_SECONDS};
 use palisade_sidecar::client::{AppendOptions, DataClient, DataClientConfig};
-use palisade_sidecar::wire::records::RecordBatch;
+use palisade_sidecar_metadata::wire::records::RecordBatch;
 use serde_json::{Value, json};
 
 /// A fast election takes at most half a second, but a few split votes may come first.

@@ -5,9 +5,10 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use palisade_sidecar::wire::data::{Request, head};
-use palisade_sidecar::wire::encode;
-use palisade_sidecar::wire::hello::{Hello, Lane};
+use palisade_sidecar::types::Lane;
+use palisade_sidecar_metadata::wire::data::{Request, head};
+use palisade_sidecar_metadata::wire::encode;
+use palisade_sidecar_metadata::wire::hello::Hello;
 
 use crate::harness::Cluster;
 use crate::launch::{Launched, admin_address, done, listen_flags, until_ready, voter_with_hosts};
@@ -98,7 +99,9 @@ fn idle_connections_do_not_exhaust_the_descriptors_of_a_voter() {
     cluster.until_led(&["v1"]);
     done(&cluster, "config set admission open --deadline 20s", "");
     let hello = Hello { lane: Lane::Lookup, ..Hello::of_client("idle", None) };
-    let hello = [&palisade_sidecar::role::SESSION_MAGIC[..], &framed(&encode(&hello))].concat();
+    let hello =
+        [&palisade_sidecar_metadata::wire::hello::SESSION_MAGIC[..], &framed(&encode(&hello))]
+            .concat();
 
     let _lookups = idle_connections(&address, &hello, true);
     let _before_handshake = idle_connections(&address, b"", false);

@@ -22,11 +22,12 @@ use palisade_benches::ratio::{
 use palisade_benches::scratch::Scratch;
 use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::Clock;
-use palisade_sidecar::agent::LeaseAccount;
-use palisade_sidecar::role::{Answer, MetadataRole, Timings};
-use palisade_sidecar::state::{
-    Command, Done, OperationId, Proposal, RegisterNode, StorageId, View,
-};
+use palisade_sidecar::LeaseAccount;
+use palisade_sidecar::Timings;
+use palisade_sidecar::types::OperationId;
+use palisade_sidecar_metadata::state::{Command, Done, Proposal, RegisterNode, StorageId, View};
+use palisade_sidecar_metadata::status::Answer;
+use palisade_sidecar_voter::member::MetadataRole;
 
 const NODES: u64 = 1_000;
 const STREAMS: u64 = 100;

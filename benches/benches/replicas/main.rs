@@ -22,10 +22,9 @@ use palisade_benches::ratio::{Comparison, RatioTable, is_measuring, is_wanted, r
 use palisade_benches::raw_ring::{RawFile, RawOperation, RawRing, RawWork};
 use palisade_benches::scratch::Scratch;
 use palisade_benches::stopwatch::{Stopwatch, pause, quantile};
-use palisade_engine::engine::Partition;
-use palisade_engine::partition::{AppendOptions, Durability, PartitionSettings};
-use palisade_sidecar::role::Timings;
-use palisade_sidecar::state::Policy;
+use palisade_engine::{AppendOptions, Durability, Partition, PartitionSettings};
+use palisade_sidecar::Timings;
+use palisade_sidecar::types::Policy;
 use processes::{Failure, Processes};
 use trio::Trio;
 

@@ -12,11 +12,10 @@ use palisade_cluster::{Member, Members};
 use palisade_sidecar::admin::{
     AdminAnswer, AdminChange, AdminClient, ChangeRequest, CreateStreamRequest,
 };
-use palisade_sidecar::agent::NodeStatus;
 use palisade_sidecar::client::{
     AppendOptions, DataClient, DataClientConfig, ProducerClient, RecordBatch,
 };
-use palisade_sidecar::state::{Duty, Policy};
+use palisade_sidecar::types::{Duty, NodeStatus, Policy};
 
 pub(crate) const STREAM: &str = "bench";
 /// The timeout for any step of the benchmark.

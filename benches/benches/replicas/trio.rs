@@ -7,11 +7,12 @@ use std::path::{Path, PathBuf};
 
 use palisade_benches::executor::block_on;
 use palisade_benches::load::OpenLog;
-use palisade_engine::engine::{Coordinator, Engine};
-use palisade_engine::format::{Descriptor, Member, Policy, ReplicaSet};
+use palisade_engine::cluster::seal::{Answer, decide};
+use palisade_engine::cluster::{
+    Coordinator, Descriptor, GateEvent, Grant, Member, Policy, PromiseRequest, ReplicaSet,
+};
 use palisade_engine::id::{Epoch, NodeId, PartitionId, PartitionIndex, StreamId};
-use palisade_engine::partition::{GateEvent, Grant, PartitionSettings, PromiseRequest};
-use palisade_engine::replica::seal::{Answer, decide};
+use palisade_engine::{Engine, PartitionSettings};
 
 const PARTITION: PartitionId = PartitionId { stream: StreamId(5), index: PartitionIndex(0) };
 

@@ -14,7 +14,7 @@ use std::time::Duration;
 use io_uring::{IoUring, cqueue, opcode, squeue, types};
 use memmap2::{Advice, MmapMut};
 use palisade_engine::id::BLOCK_BYTES;
-use palisade_engine::partition::group_commit::{UNDURABLE_SYNCS_MAX, UNSYNCED_BYTES_MAX};
+use palisade_engine_store::{UNDURABLE_SYNCS_MAX, UNSYNCED_BYTES_MAX};
 use rustix::fs::OFlags;
 use rustix::io::{Errno, ReadWriteFlags};
 

@@ -4,6 +4,7 @@
 //! This crate is a part of `palisade-engine`, and has no stable API of its own.
 #![deny(unsafe_code)]
 
+pub mod admission_clock;
 mod any_disk;
 mod any_file;
 pub mod arena;

@@ -67,7 +67,6 @@ pub use append_queue::{AppendMany, AppendQueue};
 pub use appender::Appender;
 pub use builder::EngineBuilder;
 pub use config::{ARENA_BYTES_MIN, Coordinator, EngineConfig, IoChoice, SHARDS_MAX};
-#[doc(hidden)]
 pub use directory::LockedFile;
 pub use feed_handle::Delivery;
 pub use gate::{Gate, GateEvents, GateStatus, Lease};

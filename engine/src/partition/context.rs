@@ -4,6 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use palisade_engine_format::{DirectoryMode, Identity};
+use palisade_engine_io::admission_clock::AdmissionClock;
 use palisade_engine_io::clock::Clock;
 use palisade_engine_io::runtime::Runtime;
 use palisade_engine_store::{Gauge, LogCounters, Members, ShardLimits, Store, StoreSetup};
@@ -12,7 +13,6 @@ use tokio::sync::Semaphore;
 use super::ShardTruncations;
 use super::catch_up_scan::CatchUpScans;
 use super::connections::Connections;
-use super::gate::admission_clock::AdmissionClock;
 use super::gate::state::GateState;
 use super::log::PartitionLog;
 use super::schedule::retention_scheduler::RetentionScheduler;

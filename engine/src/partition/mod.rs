@@ -53,6 +53,5 @@ pub(crate) use log::PartitionLog;
 pub use transactions::OpenTransaction;
 pub(crate) use transactions::{DueList, Participant, Replayer};
 
-pub use crate::compat::partition::*;
 pub(crate) use read::Available;
 pub(crate) use schedule::tail_signal::{ReadyList, TailWatch};

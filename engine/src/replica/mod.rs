@@ -12,5 +12,4 @@ pub(crate) mod outbox;
 
 pub use connection::LinkError;
 
-pub use crate::compat::replica::*;
 pub(crate) mod queue_limits;

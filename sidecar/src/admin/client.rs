@@ -53,9 +53,9 @@ const SERVER_DEADLINE_FRACTION: f64 = 0.9;
 /// use std::time::Duration;
 ///
 /// use palisade_sidecar::admin::{AdminAnswer, AdminClient, CreateStreamRequest};
-/// # use palisade_sidecar::agent::{NodeAgent, NodeConfig};
-/// # use palisade_sidecar::role::{Timings, VoterConfig};
-/// # use palisade_sidecar::voter::Voter;
+/// # use palisade_sidecar::{NodeAgent, NodeConfig};
+/// # use palisade_sidecar::{Timings, VoterConfig};
+/// # use palisade_sidecar::Voter;
 ///
 /// # #[tokio::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -3,9 +3,9 @@
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Json, Response};
-use palisade_engine::engine::PartitionStatus;
 use palisade_engine::error::ChangeError;
 use palisade_engine::id::{PartitionIndex, StreamId};
+use palisade_engine::status::PartitionStatus;
 use palisade_engine::{Engine, Offset, PartitionId};
 use palisade_sidecar_metadata::state::{KAFKA_GROUPS_STREAM, StreamRole};
 use serde::{Deserialize, Serialize};

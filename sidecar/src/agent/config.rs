@@ -5,9 +5,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use palisade_engine::EngineConfig;
-use palisade_engine::engine::{IoChoice, OpenError};
-use palisade_engine::partition::PartitionSettings;
+use palisade_engine::error::OpenError;
+use palisade_engine::{EngineConfig, IoChoice, PartitionSettings};
 use palisade_sidecar_metadata::security::Security;
 use palisade_sidecar_metadata::timings::Timings;
 
@@ -75,7 +74,7 @@ impl NodeConfig {
 /// Further settings of a node, for [`NodeAgent::start_with`](super::NodeAgent::start_with).
 ///
 /// ```
-/// let mut options = palisade_sidecar::agent::NodeOptions::default();
+/// let mut options = palisade_sidecar::NodeOptions::default();
 /// options.advertise = Some("n1.example.org:7410".to_owned());
 /// ```
 #[derive(Clone, Debug, Default)]
@@ -105,7 +104,7 @@ pub struct NodeOptions {
     /// Lets the project's simulation disable a safety rule. It is not part of the API.
     #[cfg(feature = "simulation")]
     #[doc(hidden)]
-    pub rules: palisade_engine::replica::rules::Rules,
+    pub rules: palisade_engine_format::rules::Rules,
 }
 
 /// The reason why a node could not start, is not ready, or has stopped.

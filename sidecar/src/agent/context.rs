@@ -4,7 +4,7 @@
 use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
-use palisade_engine::engine::Engine;
+use palisade_engine::Engine;
 use palisade_engine::io::clock::{Clock, ClockReading};
 use palisade_sidecar_metadata::host::clock::HostClock;
 use palisade_sidecar_metadata::security::Security;

@@ -3,8 +3,8 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
+use palisade_engine::ShardLimits;
 use palisade_engine::io::clock::ClockReading;
-use palisade_engine::partition::ShardLimits;
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::net::descriptors::Descriptors;
 use palisade_sidecar_metadata::status::NodeLoad;

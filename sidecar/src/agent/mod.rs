@@ -32,22 +32,10 @@ mod wiring;
 
 pub use config::{NodeConfig, NodeError, NodeOptions};
 pub use consumers::transactions::NodeTransactions;
-pub use data::connections::CONNECTIONS_MAX;
-pub use data::requests::READS_IN_FLIGHT_MAX;
-pub use data::responses::REQUESTS_IN_FLIGHT_MAX;
-pub use data::shard_port::READ_BYTES_MAX;
-pub use directory::identity::{IdentityError, Membership, NodeIdentity};
+pub use directory::identity::IdentityError;
 pub use node_agent::{NodeAgent, StopReport};
 pub use routing::feed::Routes;
 pub use routing::labels::LabelError;
 pub use routing::table::{RoutingTable, StreamRoute};
 
-#[doc(hidden)]
-pub use palisade_sidecar_metadata::state::TRANSACTION_PARTITIONS;
-pub use palisade_sidecar_metadata::status::node::{
-    LeaseStatus, NodePartition, NodeStatus, ShardCounters,
-};
-#[doc(hidden)]
-pub use palisade_sidecar_metadata::wire::transactions::{Claim, JoinedPartition};
-#[doc(hidden)]
 pub use simulated_node::{LeaseAccount, SimulatedNode};

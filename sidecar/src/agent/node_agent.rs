@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use palisade_engine::engine::{CloseReport, Engine, EngineMetrics};
-use palisade_engine::status::{SetAside, SetAsideReason};
+use palisade_engine::Engine;
+use palisade_engine::status::{CloseReport, EngineMetrics, SetAside, SetAsideReason};
 use palisade_sidecar_metadata::host::net::DetachedListener;
 use palisade_sidecar_metadata::host::task::{Thread, spawn_blocking};
 use palisade_sidecar_metadata::net::descriptors::Descriptors;
@@ -83,9 +83,9 @@ impl NodeAgent {
     ///
     /// ```
     /// # use std::time::Duration;
-    /// # use palisade_sidecar::role::{Timings, VoterConfig};
-    /// # use palisade_sidecar::voter::Voter;
-    /// use palisade_sidecar::agent::{NodeAgent, NodeConfig};
+    /// # use palisade_sidecar::{Timings, VoterConfig};
+    /// # use palisade_sidecar::Voter;
+    /// use palisade_sidecar::{NodeAgent, NodeConfig};
     ///
     /// # #[tokio::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -6,9 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use palisade_engine::engine::{Engine, PartitionStatus, ShardMetrics};
+use palisade_engine::Engine;
 use palisade_engine::id::PartitionId;
 use palisade_engine::io::clock::ClockReading;
+use palisade_engine::status::{PartitionStatus, ShardMetrics};
 use palisade_sidecar_metadata::state::stores_groups;
 use tokio::sync::watch;
 

@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
-use palisade_engine::cluster::RetentionGate;
-use palisade_engine::engine::{Coordinator, Engine, EngineConfig};
+use palisade_engine::cluster::{Coordinator, RetentionGate};
 use palisade_engine::id::{NodeId, StorageId};
-use palisade_engine::io::blocking::{BlockingDisk, TokioTransport};
 use palisade_engine::io::clock::Clock;
-use palisade_engine::io::ring::{RingDisk, RingTransport};
-use palisade_engine::partition::ShardLimits;
+use palisade_engine::{Engine, EngineConfig, ShardLimits};
+use palisade_engine_io::blocking::{BlockingDisk, TokioTransport};
+use palisade_engine_io::ring::{RingDisk, RingTransport};
 use palisade_sidecar_metadata::host;
 use tokio::sync::oneshot;
 

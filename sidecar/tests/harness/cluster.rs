@@ -4,12 +4,12 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use palisade_engine::engine::IoChoice;
-use palisade_sidecar::agent::{NodeAgent, NodeConfig};
+use palisade_engine::IoChoice;
 use palisade_sidecar::client::{AppendOptions, DataClient, DataClientConfig, RecordBatch};
-use palisade_sidecar::role::Timings;
-use palisade_sidecar::session::SessionServer;
-use palisade_sidecar::state::{Command, CreateStream, Policy, StreamKind, StreamSettings};
+use palisade_sidecar::types::{Policy, StreamKind};
+use palisade_sidecar::{NodeAgent, NodeConfig, Timings};
+use palisade_sidecar_metadata::state::{Command, CreateStream, StreamSettings};
+use palisade_sidecar_voter::session::SessionServer;
 use tokio::time::Instant;
 
 use crate::harness::{TIMEOUT, Voters, admit, timings};

@@ -5,10 +5,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use palisade_sidecar::wire::data::{Response, head, split};
-use palisade_sidecar::wire::frame::{DATA_FRAME_BYTES_MAX, read_frame, write_frame};
-use palisade_sidecar::wire::hello::HelloAnswer;
-use palisade_sidecar::wire::{WIRE_VERSION, WireError};
+use palisade_sidecar::types::WireError;
+use palisade_sidecar_metadata::wire::WIRE_VERSION;
+use palisade_sidecar_metadata::wire::data::{Response, head, split};
+use palisade_sidecar_metadata::wire::frame::{DATA_FRAME_BYTES_MAX, read_frame, write_frame};
+use palisade_sidecar_metadata::wire::hello::HelloAnswer;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 

@@ -9,10 +9,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use palisade_cluster::Members;
-use palisade_sidecar::role::{Answer, MetadataRole, Timings, VoterConfig};
-use palisade_sidecar::state::{
-    Command, CreateStream, Policy, RegisterNode, StorageId, StreamKind, StreamSettings,
+use palisade_sidecar::types::{Policy, StreamKind};
+use palisade_sidecar::{Timings, VoterConfig};
+use palisade_sidecar_metadata::state::{
+    Command, CreateStream, RegisterNode, StorageId, StreamSettings,
 };
+use palisade_sidecar_metadata::status::Answer;
+use palisade_sidecar_voter::member::MetadataRole;
 use tokio::time::{Instant, sleep, timeout};
 
 /// The time limit for any condition, generous enough for a busy machine.

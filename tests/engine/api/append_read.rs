@@ -1,8 +1,7 @@
 //! Appended records can be read back from memory, from disk, and after a reopen.
 
-use palisade_engine::engine::{Engine, IoChoice};
 use palisade_engine::id::Offset;
-use palisade_engine::partition::{AppendOptions, Durability, Read, Wait};
+use palisade_engine::{AppendOptions, Durability, Engine, IoChoice, Read, Wait};
 
 use crate::support::{batch, config, open, partition, read_all, records, scratch, wait};
 

@@ -2,13 +2,10 @@
 
 use std::time::Duration;
 
-use palisade_engine::Partition;
-use palisade_engine::engine::Engine;
+use palisade_engine::error::{AppendError, ChangeError, ReadError};
 use palisade_engine::id::Offset;
 use palisade_engine::io::clock::WallTime;
-use palisade_engine::partition::{
-    AppendError, AppendOptions, ChangeError, PartitionSettings, Read, ReadError, RetentionLimits,
-};
+use palisade_engine::{AppendOptions, Engine, Partition, PartitionSettings, Read, RetentionLimits};
 
 use crate::support::{batch, config, open, partition, read_all, scratch, wait};
 
@@ -137,7 +134,7 @@ fn truncate_inside_a_batch_is_rejected_with_its_bounds() {
 #[test]
 fn retention_by_bytes_removes_whole_segments() {
     let directory = scratch();
-    let mut config = config(directory.path(), palisade_engine::engine::IoChoice::Auto);
+    let mut config = config(directory.path(), palisade_engine::IoChoice::Auto);
     let retention = RetentionLimits { bytes_max: Some(300 << 10), age_max: None };
     config.settings = PartitionSettings { retention, ..config.settings };
     let engine = Engine::open(config).unwrap();
@@ -154,7 +151,7 @@ fn retention_by_bytes_removes_whole_segments() {
 #[test]
 fn expired_active_segment_is_rolled_and_deleted() {
     let directory = scratch();
-    let mut config = config(directory.path(), palisade_engine::engine::IoChoice::Auto);
+    let mut config = config(directory.path(), palisade_engine::IoChoice::Auto);
     let retention = RetentionLimits { bytes_max: None, age_max: Some(Duration::ZERO) };
     config.settings = PartitionSettings { retention, ..config.settings };
     let engine = Engine::open(config).unwrap();

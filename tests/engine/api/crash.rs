@@ -11,15 +11,13 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
-use palisade_engine::engine::Engine;
-use palisade_engine::format::{Producer, RecordBatch};
+use palisade_engine::error::{AppendError, ChangeError};
 use palisade_engine::id::Offset;
-use palisade_engine::io::simulated::{PowerLoss, SimulatedMachine, SimulatedRuntime};
-use palisade_engine::partition::producers::BATCHES_KEPT;
-use palisade_engine::partition::{
-    AppendError, AppendOptions, ChangeError, PartitionSettings, Read,
+use palisade_engine::{
+    AppendOptions, BATCHES_KEPT, Engine, EngineConfig, Partition, PartitionSettings, Producer,
+    Read, RecordBatch,
 };
-use palisade_engine::{EngineConfig, Partition};
+use palisade_engine_io::simulated::{PowerLoss, SimulatedMachine, SimulatedRuntime};
 use palisade_tests::Sweep;
 
 /// The virtual time within which a run must finish.
@@ -76,7 +74,7 @@ async fn read_all(log: &Partition, from: u64) -> BTreeMap<u64, Vec<u8>> {
 struct Workload<'a> {
     log: Partition,
     model: &'a mut Model,
-    appends: Vec<(palisade_engine::engine::Append, Vec<u8>)>,
+    appends: Vec<(palisade_engine::Append, Vec<u8>)>,
 }
 
 impl Workload<'_> {
@@ -188,10 +186,7 @@ async fn run_until_crash(
     }
 }
 
-async fn await_appends(
-    appends: &mut Vec<(palisade_engine::engine::Append, Vec<u8>)>,
-    model: &mut Model,
-) {
+async fn await_appends(appends: &mut Vec<(palisade_engine::Append, Vec<u8>)>, model: &mut Model) {
     for (append, tag) in appends.drain(..) {
         match append.await {
             Ok(appended) => {

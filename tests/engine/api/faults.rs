@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use palisade_engine::engine::{Coordinator, Engine, Lease};
-use palisade_engine::format::{Descriptor, Member, Policy, RecordBatch, ReplicaSet};
+use palisade_engine::cluster::{Coordinator, Descriptor, Grant, Lease, Member, Policy, ReplicaSet};
+use palisade_engine::error::{AppendError, UnknownReason};
 use palisade_engine::id::{Epoch, NodeId, Offset, PartitionId, PartitionIndex, StreamId};
 use palisade_engine::io::disk::DiskOperation;
-use palisade_engine::io::simulated::{Fault, FaultKind, SimulatedMachine, SimulatedRuntime};
-use palisade_engine::partition::{
-    AppendError, AppendOptions, Grant, PartitionSettings, PartitionSpec, Read, UnknownReason,
+use palisade_engine::{
+    AppendOptions, Engine, EngineConfig, Partition, PartitionSettings, PartitionSpec, Read,
+    RecordBatch,
 };
-use palisade_engine::{EngineConfig, Partition};
+use palisade_engine_io::simulated::{Fault, FaultKind, SimulatedMachine, SimulatedRuntime};
 
 fn config() -> EngineConfig {
     let mut config = EngineConfig::new("/data");

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use palisade_engine::Partition;
-use palisade_engine::engine::{Coordinator, Engine, IoChoice, Lease};
-use palisade_engine::format::{Descriptor, Member, Policy, ReplicaSet};
+use palisade_engine::cluster::{
+    Coordinator, Descriptor, Grant, GrantError, Lease, Member, Policy, Renewal, ReplicaSet,
+};
+use palisade_engine::error::{AppendError, ReadError};
 use palisade_engine::id::{
     Epoch, NodeId, Offset, PartitionId, PartitionIndex, StorageId, StreamId,
 };
-use palisade_engine::partition::{
-    AppendError, AppendOptions, Grant, GrantError, PartitionSettings, PartitionSpec, Read,
-    ReadError, Renewal,
+use palisade_engine::{
+    AppendOptions, Engine, IoChoice, Partition, PartitionSettings, PartitionSpec, Read,
 };
 
 use crate::support::{batch, config, name, read_all, scratch, wait};

@@ -6,10 +6,9 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use palisade_engine::blocking::{self, LocalEngine, Partition};
-use palisade_engine::engine::{IoChoice, OpenError};
-use palisade_engine::partition::Durability;
-use palisade_engine::{AppendOptions, EngineConfig, Offset};
+use palisade_engine::blocking::{LocalEngine, Partition};
+use palisade_engine::error::OpenError;
+use palisade_engine::{AppendOptions, Durability, EngineConfig, IoChoice, Offset, blocking};
 
 use crate::support::{batch, config, name, scratch};
 

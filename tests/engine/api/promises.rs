@@ -1,15 +1,14 @@
 //! Promises through the gate: they are durable with their descriptor, and report the log's end.
 
-use palisade_engine::engine::{Coordinator, Engine, IoChoice};
-use palisade_engine::format::{Descriptor, Member, Policy, ReplicaSet};
+use palisade_engine::cluster::{
+    Coordinator, Descriptor, GateEvent, Grant, HeldTerm, LogPoint, Member, Policy, PromiseError,
+    PromiseRequest, Promised, ReplicaSet,
+};
+use palisade_engine::error::AppendError;
 use palisade_engine::id::{
     Epoch, NodeId, Offset, PartitionId, PartitionIndex, PartitionName, StorageId, StreamId,
 };
-use palisade_engine::partition::{
-    AppendError, AppendOptions, GateEvent, Grant, HeldTerm, PartitionSettings, PromiseError,
-    PromiseRequest, Promised,
-};
-use palisade_engine::replica::LogPoint;
+use palisade_engine::{AppendOptions, Engine, IoChoice, PartitionSettings};
 
 use crate::support::{batch, config, name, scratch, wait};
 

@@ -4,16 +4,17 @@
 use std::os::unix::fs::FileExt;
 use std::rc::Rc;
 
-use palisade_engine::engine::{ARENA_BYTES_MIN, Engine, IoChoice};
-use palisade_engine::format::{RecordBatch, StoredBatch};
+use palisade_engine::error::{AppendError, ReadError};
 use palisade_engine::id::Offset;
 use palisade_engine::io::arena::Arena;
 use palisade_engine::io::clock::{Clock, WallTime};
 use palisade_engine::io::disk::Disk;
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::io::simulated::{SimulatedMachine, SimulatedRuntime};
-use palisade_engine::partition::{AppendError, AppendOptions, Read, ReadError, Verification, Wait};
-use palisade_engine::{EngineConfig, Partition};
+use palisade_engine::{
+    ARENA_BYTES_MIN, AppendOptions, Engine, EngineConfig, IoChoice, Partition, Read, RecordBatch,
+    StoredBatch, Verification, Wait,
+};
+use palisade_engine_io::simulated::{SimulatedMachine, SimulatedRuntime};
 
 use crate::support::{batch, config, name, partition, records, scratch, wait};
 

@@ -1,9 +1,9 @@
 //! Invalid requests are rejected without changing the log.
 
-use palisade_engine::engine::{Coordinator, Engine, IoChoice, OpenError};
-use palisade_engine::format::{BATCH_BYTES_MAX, RecordBatch};
+use palisade_engine::cluster::Coordinator;
+use palisade_engine::error::{AppendError, OpenError, ReadError};
 use palisade_engine::id::{NodeId, Offset};
-use palisade_engine::partition::{AppendError, AppendOptions, Read, ReadError};
+use palisade_engine::{AppendOptions, BATCH_BYTES_MAX, Engine, IoChoice, Read, RecordBatch};
 
 use crate::support::{batch, config, open, partition, read_all, scratch, wait};
 

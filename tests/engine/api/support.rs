@@ -2,11 +2,10 @@
 
 use std::path::Path;
 
-use palisade_engine::engine::{Engine, IoChoice};
-use palisade_engine::format::{RecordBatch, StoredBatch};
 use palisade_engine::id::{Offset, PartitionName};
-use palisade_engine::partition::{PartitionSettings, Read};
-use palisade_engine::{EngineConfig, Partition};
+use palisade_engine::{
+    Engine, EngineConfig, IoChoice, Partition, PartitionSettings, Read, RecordBatch, StoredBatch,
+};
 
 /// Waits for a future on this thread.
 pub(crate) fn wait<F: Future>(future: F) -> F::Output {

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use palisade_engine::format::EpochStart;
 use palisade_engine::groups::{CommitOrder, GroupError, Groups, StreamView};
 use palisade_engine::{Epoch, LogBounds, Offset, Watermarks};
+use palisade_engine_format::EpochStart;
 use palisade_tests::{RealWorld, World};
 
 use crate::TARGET;

@@ -10,11 +10,11 @@ use palisade_engine::cluster::{
 use palisade_engine::error::{AppendError, CreateError};
 use palisade_engine::id::{NodeId, PartitionIndex, StreamId};
 use palisade_engine::io::disk::DiskOperation;
-use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::{
     AppendOptions, Durability, Engine, Epoch, IoChoice, Partition, PartitionId, PartitionSettings,
     PartitionSpec,
 };
+use palisade_engine_io::simulated::{Fault, FaultKind};
 use palisade_tests::world::{name, small_segments};
 use palisade_tests::{
     Crash, FailureContext, RealWorld, SimulatedWorld, SlowPartitions, Workload, World, batch,

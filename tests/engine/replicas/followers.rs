@@ -7,11 +7,11 @@ use futures_util::FutureExt;
 use futures_util::future::join;
 use palisade_engine::cluster::GateEvent;
 use palisade_engine::error::ReadError;
-use palisade_engine::replica::rules::Rules;
 use palisade_engine::status::ReplicaFault;
 use palisade_engine::{
     AppendOptions, Durability, Offset, PartitionSettings, Read, RetentionLimits,
 };
+use palisade_engine_format::rules::Rules;
 use palisade_tests::cluster::PARTITION;
 use palisade_tests::world::small_segments;
 use palisade_tests::{Cluster, batch};

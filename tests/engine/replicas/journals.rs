@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::time::Duration;
 
-use palisade_engine::format::Checkpoint;
 use palisade_engine::io::disk::DiskOperation;
-use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::replica::rules::Rules;
 use palisade_engine::{Offset, PartitionSettings};
+use palisade_engine_format::Checkpoint;
+use palisade_engine_format::rules::Rules;
+use palisade_engine_io::simulated::{Fault, FaultKind};
 use palisade_tests::Cluster;
 use palisade_tests::cluster::PARTITION;
 use palisade_tests::rows::rows_in;

@@ -7,9 +7,9 @@ use std::time::Duration;
 use palisade_engine::cluster::{PromiseError, UnknownLog};
 use palisade_engine::id::{BLOCK_BYTES, Position};
 use palisade_engine::io::disk::DiskOperation;
-use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::replica::rules::Rules;
 use palisade_engine::{AppendOptions, Durability};
+use palisade_engine_format::rules::Rules;
+use palisade_engine_io::simulated::{Fault, FaultKind};
 use palisade_tests::Sweep;
 use palisade_tests::{Cluster, Workload, batch};
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use palisade_engine::Offset;
 use palisade_engine::cluster::{PromiseError, ReplicaSet, SelfElectError, UnknownLog};
-use palisade_engine::replica::rules::Rules;
+use palisade_engine_format::rules::Rules;
 use palisade_tests::Cluster;
 use palisade_tests::cluster::PARTITION;
 

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures_util::future::{Either, join_all, select};
 use palisade_engine::Durability;
 use palisade_engine::cluster::ReplicaSet;
-use palisade_engine::replica::rules::{Rule, Rules};
+use palisade_engine_format::rules::{Rule, Rules};
 use palisade_tests::{Cluster, FailureContext, read_log};
 
 use crate::append;

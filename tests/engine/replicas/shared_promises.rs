@@ -9,13 +9,13 @@ use palisade_engine::cluster::{
     Coordinator, Descriptor, Grant, GrantError, GrantOutcome, Member, Policy, PromiseError,
     PromiseRequest, Promised, ReplicaSet,
 };
-use palisade_engine::format::{LedgerEntry, encode_ledger};
 use palisade_engine::id::{NodeId, PartitionIndex, StorageId, StreamId, StreamName};
 use palisade_engine::io::arena::Arena;
 use palisade_engine::io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode};
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::{AppendOptions, Engine, Epoch, PartitionId, PartitionName};
+use palisade_engine_format::{LedgerEntry, encode_ledger};
+use palisade_engine_io::simulated::{Fault, FaultKind};
 use palisade_tests::simulated::{Crash, crash_everywhere, crash_in};
 use palisade_tests::world::small_segments;
 use palisade_tests::{SimulatedWorld, Workload, World, batch};

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use palisade_engine::io::disk::DiskOperation;
-use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::{AppendOptions, Offset, Partition, RecordBatch, WallTime};
+use palisade_engine_io::simulated::{Fault, FaultKind};
 use palisade_tests::slow_partitions::medium_journal;
 use palisade_tests::{SimulatedWorld, SlowPartitions, World};
 

@@ -5,9 +5,9 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
-use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::status::ShardMetrics;
 use palisade_engine::{AppendOptions, Engine, Partition};
+use palisade_engine_io::simulated::{Fault, FaultKind};
 use palisade_tests::mounted::{EXT4, FileSystem, Mounted, XFS};
 use palisade_tests::world::name;
 use palisade_tests::{

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use palisade_engine::error::{AppendError, BatchError, ChangeError, ReadError};
-use palisade_engine::format::BATCH_HEADER_BYTES;
 use palisade_engine::{AppendOptions, BATCH_BYTES_MAX, Offset, Read, RecordBatch};
+use palisade_engine_format::BATCH_HEADER_BYTES;
 use palisade_tests::{RealWorld, SimulatedWorld, Workload, World, batch, read_log};
 
 use crate::TARGET;

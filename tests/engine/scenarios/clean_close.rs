@@ -5,8 +5,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
-use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::{AppendOptions, Engine, Offset, Partition};
+use palisade_engine_io::simulated::{Fault, FaultKind};
 use palisade_tests::rows::only_row;
 use palisade_tests::{SimulatedWorld, World, batch, read_log};
 

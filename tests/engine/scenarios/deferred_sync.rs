@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
-use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::status::ShardMetrics;
 use palisade_engine::{
     Append, AppendOptions, Durability, Engine, EngineConfig, Offset, Partition, Read, Wait,
 };
+use palisade_engine_io::simulated::{Fault, FaultKind};
 use palisade_tests::world::name;
 use palisade_tests::{Crash, SimulatedWorld, Workload, World, batch, read_log};
 

@@ -4,9 +4,9 @@
 use futures_util::future::join_all;
 use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
-use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::status::ReplicaFault;
 use palisade_engine::{AppendOptions, Engine, Partition};
+use palisade_engine_io::simulated::{Fault, FaultKind};
 use palisade_tests::world::name;
 use palisade_tests::{Crash, FailureContext, SimulatedWorld, Workload, World, batch, read_log};
 

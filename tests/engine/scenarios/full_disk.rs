@@ -5,11 +5,11 @@ use palisade_engine::cluster::{Coordinator, Descriptor, Grant, Member, Policy, R
 use palisade_engine::error::{AppendError, ChangeError};
 use palisade_engine::id::{NodeId, PartitionIndex, StreamId};
 use palisade_engine::io::disk::DiskOperation;
-use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::{
     AppendOptions, Engine, EngineConfig, Epoch, Offset, Partition, PartitionId, PartitionSettings,
     PartitionSpec,
 };
+use palisade_engine_io::simulated::{Fault, FaultKind};
 use palisade_tests::mounted::{EXT4, FileSystem, Mounted, XFS};
 use palisade_tests::real::run_real;
 use palisade_tests::rows::{only_row, table_write};

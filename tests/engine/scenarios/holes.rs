@@ -1,10 +1,10 @@
 //! L30: a group after a hole never reappears, whatever is later written into the hole.
 
-use palisade_engine::format::GroupHeader;
 use palisade_engine::id::BLOCK_BYTES;
 use palisade_engine::io::disk::DiskOperation;
-use palisade_engine::io::simulated::{Fault, FaultKind, PowerLoss};
 use palisade_engine::{AppendOptions, Offset};
+use palisade_engine_format::GroupHeader;
+use palisade_engine_io::simulated::{Fault, FaultKind, PowerLoss};
 use palisade_tests::{RealWorld, SimulatedWorld, Workload, World, batch, read_log, segment_files};
 
 use crate::TARGET;

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use palisade_engine::cluster::Coordinator;
 use palisade_engine::error::{ChangeError, CreateError};
-use palisade_engine::format::believe_slots;
 use palisade_engine::id::{NodeId, PartitionIndex, StreamId};
-use palisade_engine::offline::{self, Fault, FaultKind};
-use palisade_engine::{Engine, EngineConfig, Offset, PartitionId, PartitionSpec};
+use palisade_engine::offline::{Fault, FaultKind};
+use palisade_engine::{Engine, EngineConfig, Offset, PartitionId, PartitionSpec, offline};
+use palisade_engine_format::believe_slots;
 use palisade_tests::rows::{checkpoint_file, convert_to_format_1};
 use palisade_tests::world::{name, small_segments};
 use palisade_tests::{

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use palisade_engine::error::OpenError;
-use palisade_engine::format::{FRAME_HEADER_BYTES, FrameHeader};
 use palisade_engine::id::BLOCK_BYTES;
-use palisade_engine::offline::{self, FaultKind, OfflineError};
+use palisade_engine::offline::{FaultKind, OfflineError};
 use palisade_engine::status::{JournalFaultKind, LostRecords};
-use palisade_engine::{AppendOptions, Engine, Partition};
+use palisade_engine::{AppendOptions, Engine, Partition, offline};
+use palisade_engine_format::{FRAME_HEADER_BYTES, FrameHeader};
 use palisade_tests::world::name;
 use palisade_tests::{
     Crash, FailureContext, ReadLog, RealWorld, SimulatedWorld, Workload, World, batch, read_log,

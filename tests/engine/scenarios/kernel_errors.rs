@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use bytes::Bytes;
-use palisade_engine::io::blocking::BlockingRuntime;
 use palisade_engine::io::disk::{Disk, DiskFile, OpenMode};
-use palisade_engine::io::probe::{Finding, StorageFinding, probe, probe_storage};
-use palisade_engine::io::ring::RingRuntime;
 use palisade_engine::io::transport::{Connection, Transport};
-use palisade_engine::io::{Environment, ShardMain, ThreadOptions};
+use palisade_engine::io::{Environment, ShardMain, StorageFinding, ThreadOptions, probe_storage};
 use palisade_engine::{AppendOptions, Engine, IoChoice};
+use palisade_engine_io::blocking::BlockingRuntime;
+use palisade_engine_io::probe::{Finding, probe};
+use palisade_engine_io::ring::RingRuntime;
 use palisade_tests::mounted::{EXT4, FileSystem, Mounted, XFS};
 use palisade_tests::real::run_real;
 use palisade_tests::world::name;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use palisade_engine::io::disk::DiskOperation;
-use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::{BATCH_BYTES_MAX, Engine, RecordBatch, ShardLimits, offline};
+use palisade_engine_io::simulated::{Fault, FaultKind};
 use palisade_tests::{
     RealWorld, SimulatedWorld, SlowPartitions, World, crash_everywhere, crash_in,
 };

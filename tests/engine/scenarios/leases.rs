@@ -7,10 +7,10 @@ use palisade_engine::cluster::{Coordinator, Descriptor, Grant, Lease, Member, Po
 use palisade_engine::error::{AppendError, UnknownReason};
 use palisade_engine::id::{NodeId, PartitionIndex, StreamId};
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::io::simulated::SimulatedClockKind;
 use palisade_engine::{
     AppendOptions, Appended, Engine, Epoch, Offset, Partition, PartitionId, PartitionSpec,
 };
+use palisade_engine_io::simulated::SimulatedClockKind;
 use palisade_tests::world::{name, small_segments};
 use palisade_tests::{SimulatedWorld, World, batch};
 

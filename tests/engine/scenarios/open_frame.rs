@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use palisade_engine::engine::Append;
 use palisade_engine::io::disk::DiskOperation;
-use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::{AppendOptions, Engine, Offset};
+use palisade_engine::{Append, AppendOptions, Engine, Offset};
+use palisade_engine_io::simulated::{Fault, FaultKind};
 use palisade_tests::rows::table_write;
 use palisade_tests::{Crash, FailureContext, SimulatedWorld, Workload, World, batch, read_log};
 

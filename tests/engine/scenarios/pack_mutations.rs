@@ -3,7 +3,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use palisade_engine::replica::rules::{Rules, StorageRule};
+use palisade_engine_format::rules::{Rules, StorageRule};
 use palisade_tests::simulated::crash_in_sweep;
 use palisade_tests::{Crash, SimulatedWorld, Sweep};
 

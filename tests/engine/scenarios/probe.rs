@@ -5,8 +5,8 @@
 //! disabled on this machine, the test is reported as skipped.
 
 use palisade_engine::error::OpenError;
-use palisade_engine::io::probe::{Finding, probe};
 use palisade_engine::{AppendOptions, Engine, IoChoice};
+use palisade_engine_io::probe::{Finding, probe};
 use palisade_tests::mounted::{EXT4, FileSystem, Mounted, XFS};
 use palisade_tests::real::run_real;
 use palisade_tests::world::name;

@@ -9,8 +9,8 @@ use palisade_sidecar::admin::{
     SafeguardRequest,
 };
 use palisade_sidecar::client::{AppendOptions, ProducerClient};
-use palisade_sidecar::state::NodeId;
 use palisade_sidecar::types::{Duty, OperationId};
+use palisade_sidecar_metadata::state::NodeId;
 use palisade_testkit::{Check, Cluster, Fault};
 use palisade_workload::batch_of;
 use palisade_workload::log_workload::read_all;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use palisade_engine::Offset;
-use palisade_engine::shard::as_other_thread;
+use palisade_engine::io::as_other_thread;
 use palisade_sidecar::admin::AdminClient;
 use palisade_sidecar::client::DataClient;
 use palisade_testkit::{Check, Cluster, Member};

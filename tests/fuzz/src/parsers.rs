@@ -4,7 +4,9 @@ use std::hint::black_box;
 use std::sync::LazyLock;
 
 use bytes::Bytes;
-use palisade_engine::format::{self as f, BATCH_HEADER_BYTES, RecordBatch, StoredBatch};
+use palisade_engine::{RecordBatch, StoredBatch};
+use palisade_engine_format as f;
+use palisade_engine_format::BATCH_HEADER_BYTES;
 use palisade_engine_format::compaction::without_role;
 use palisade_engine_format::id::Offset;
 use palisade_engine_format::row::{encode_row, tail_of_row};
@@ -12,7 +14,7 @@ use palisade_engine_format::transaction::{Abort, AbortList, Aborts, Decision, Ro
 use palisade_kafka::protocol::{self as p, Api, Decoder, Request, RequestHeader};
 use palisade_kafka_records::{Batch, HEADER_BYTES, set_append_time};
 use palisade_sidecar::fuzzing as sidecar;
-use palisade_sidecar::state::View;
+use palisade_sidecar_metadata::state::View;
 
 use crate::seeds;
 

@@ -8,10 +8,10 @@ use std::time::Duration;
 use fastrand::Rng;
 use palisade_backup::{Archive, BackupError, RestoreOptions, Site};
 use palisade_engine::groups::Groups;
-use palisade_engine::io::simulated::SimulatedClockKind;
 use palisade_engine::keyed::KeyedState;
 use palisade_engine::queue::{Queue, QueueError};
 use palisade_engine::{Engine, Offset, Partition, PartitionName, Read, StoredBatch};
+use palisade_engine_io::simulated::SimulatedClockKind;
 use palisade_object_store::SimulatedStore;
 use palisade_tests::{Crash, SimulatedWorld, World, crash_in};
 

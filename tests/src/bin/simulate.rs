@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use clap::Parser;
-use palisade_engine::replica::rules::Rule as EngineRule;
+use palisade_engine_format::rules::Rule as EngineRule;
 use palisade_testkit::{Check, Fault};
 use palisade_tests::simulation::mutations::{Mutation, Rule, mutate_abstract, mutate_engine};
 use palisade_tests::simulation::{

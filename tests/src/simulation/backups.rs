@@ -4,8 +4,9 @@
 //! A copy is started only after the metadata has a later stamp. A more recent copy cannot be
 //! detected.
 
-use palisade_engine::io::simulated::SimulatedRuntime;
-use palisade_sidecar::state::{DirectoryCommand, Refusal};
+use palisade_engine_io::simulated::SimulatedRuntime;
+use palisade_sidecar::types::Refusal;
+use palisade_sidecar_metadata::state::DirectoryCommand;
 
 use super::directory::Directory;
 use super::faults::{is_spare, kill};

@@ -4,7 +4,7 @@
 use super::*;
 use crate::simulation::history::BatchName;
 use crate::simulation::mutations::{Rule, mutate_abstract, mutate_engine};
-use palisade_engine::replica::rules::Rule as EngineRule;
+use palisade_engine_format::rules::Rule as EngineRule;
 
 const LOG: Log = Log(0);
 const OWNER: NodeRun = NodeRun { node: 1, storage: 0, incarnation: 1 };

@@ -9,7 +9,7 @@ use fastrand::Rng;
 use futures_util::future::{Either, select};
 use palisade_engine::Offset;
 use palisade_engine::io::runtime::Runtime;
-use palisade_sidecar::state::{AlterStream, Command};
+use palisade_sidecar_metadata::state::{AlterStream, Command};
 
 use super::clients::TIMEOUT;
 use super::grants;

@@ -5,10 +5,11 @@
 
 use std::path::Path;
 
-use palisade_engine::format::Identity;
-use palisade_engine::id::{self, Position};
-use palisade_engine::io::simulated::{SimulatedMachine, SimulatedRuntime};
-use palisade_sidecar::state::{DirectoryHistory, StorageId};
+use palisade_engine::id;
+use palisade_engine::id::Position;
+use palisade_engine_format::Identity;
+use palisade_engine_io::simulated::{SimulatedMachine, SimulatedRuntime};
+use palisade_sidecar_metadata::state::{DirectoryHistory, StorageId};
 use uuid::Uuid;
 
 /// Where the engine keeps its files.

@@ -1,7 +1,7 @@
 //! Delivers the production elector's decisions to the simulated nodes, and their responses back to
 //! it.
 //!
-//! This module makes no decisions. `palisade_sidecar::session::Elector` and the state machine
+//! This module makes no decisions. `palisade_sidecar_voter::controller::Elector` and the state machine
 //! assign the owners.
 
 use std::collections::BTreeMap;
@@ -11,8 +11,9 @@ use std::time::Duration;
 use palisade_engine::cluster::{GateEvent, PromiseError, Promised};
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::{Epoch, PartitionId};
-use palisade_sidecar::session::{Decisions, EpochEvent, Promise};
-use palisade_sidecar::state::{self, Command, GrantView};
+use palisade_sidecar_metadata::state;
+use palisade_sidecar_metadata::state::{Command, GrantView};
+use palisade_sidecar_voter::controller::{Decisions, EpochEvent, Promise};
 
 use super::grants;
 use super::history::{Event, NodeRun};

@@ -10,11 +10,12 @@ use fastrand::Rng;
 use palisade_engine::cluster::Policy;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::io::simulated::{
+use palisade_engine::status::PartitionStatus;
+use palisade_engine_io::simulated::{
     Fault, FaultKind, PowerLoss, SimulatedClockKind, SimulatedRuntime,
 };
-use palisade_engine::status::PartitionStatus;
-use palisade_sidecar::state::{Command, Duty, ElectOwner, NodeId, Reason, ReplicaSet};
+use palisade_sidecar::types::{Duty, Reason};
+use palisade_sidecar_metadata::state::{Command, ElectOwner, NodeId, ReplicaSet};
 
 use super::backups::Backups;
 use super::grants;

@@ -11,8 +11,9 @@ use palisade_engine::id::{NodeId, PartitionIndex, StorageId, StreamId, StreamNam
 use palisade_engine::{
     Epoch, Offset, PartitionId, PartitionName, PartitionSettings, PartitionSpec, RetentionLimits,
 };
-use palisade_sidecar::session::Promise;
-use palisade_sidecar::state::{self, GrantView};
+use palisade_sidecar_metadata::state;
+use palisade_sidecar_metadata::state::GrantView;
+use palisade_sidecar_voter::controller::Promise;
 use uuid::Uuid;
 
 use super::metadata::Push;

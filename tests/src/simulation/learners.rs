@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use palisade_engine::Engine;
-use palisade_sidecar::state::{self, GrantView};
+use palisade_sidecar_metadata::state;
+use palisade_sidecar_metadata::state::GrantView;
 
 use super::grants;
 use super::node::Agent;

@@ -7,17 +7,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use palisade_engine::id::{self};
 use palisade_engine::io::clock::Clock;
-use palisade_engine::io::simulated::{SimulatedClock, SimulatedClockKind, SimulatedRuntime};
-use palisade_engine::{Epoch, PartitionId};
-use palisade_sidecar::session::{
+use palisade_engine::{Epoch, PartitionId, id};
+use palisade_engine_io::simulated::{SimulatedClock, SimulatedClockKind, SimulatedRuntime};
+use palisade_sidecar::types::{OperationId, Refusal};
+use palisade_sidecar_metadata::state;
+use palisade_sidecar_metadata::state::{
+    Command, DirectoryCommand, Done, GrantView, NodeId, Outcome, Proposal, Stamp, View,
+};
+use palisade_sidecar_voter::controller::{
     Decisions, Elector, ElectorRules, EpochEvent, LeaseRules, LeaseTable, NotRenewed, Promise,
     Reading, Run,
-};
-use palisade_sidecar::state::{
-    self, Command, DirectoryCommand, Done, GrantView, NodeId, OperationId, Outcome, Proposal,
-    Refusal, Stamp, View,
 };
 use uuid::Uuid;
 

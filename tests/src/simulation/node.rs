@@ -12,10 +12,12 @@ use futures_util::future::join_all;
 use palisade_engine::cluster::{Coordinator, GrantError, Lease, RetentionGate};
 use palisade_engine::id::{NodeId, StorageId};
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::io::simulated::{SimulatedMachine, SimulatedNetwork, SimulatedRuntime};
 use palisade_engine::{Engine, EngineConfig, Epoch, PartitionId};
-use palisade_sidecar::session::{EpochEvent, NotRenewed, Run};
-use palisade_sidecar::state::{self, DirectoryCommand, GrantView, Refusal, RegisterNode};
+use palisade_engine_io::simulated::{SimulatedMachine, SimulatedNetwork, SimulatedRuntime};
+use palisade_sidecar::types::Refusal;
+use palisade_sidecar_metadata::state;
+use palisade_sidecar_metadata::state::{DirectoryCommand, GrantView, RegisterNode};
+use palisade_sidecar_voter::controller::{EpochEvent, NotRenewed, Run};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::directory::{DIRECTORY, Directory};

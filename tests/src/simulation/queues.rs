@@ -10,9 +10,9 @@ use std::time::Duration;
 use futures_util::future::{Either, select};
 use palisade_engine::RecordBatch;
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::io::simulated::SimulatedRuntime;
 use palisade_engine::queue::{Delivery, Queue, QueueError, QueueSettings, Settlement, delayed};
-use palisade_sidecar::state::Policy;
+use palisade_engine_io::simulated::SimulatedRuntime;
+use palisade_sidecar::types::Policy;
 use palisade_workload::queue_history::QueueHistory;
 
 use super::counter::Counter;

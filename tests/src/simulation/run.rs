@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use futures_util::future::{Either, select};
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::io::simulated::SimulatedRuntime;
-use palisade_sidecar::state::{Policy, StorageId};
+use palisade_engine_io::simulated::SimulatedRuntime;
+use palisade_sidecar::types::Policy;
+use palisade_sidecar_metadata::state::StorageId;
 
 use super::backups::Backups;
 use super::checkers::{self, Violation};

@@ -10,11 +10,13 @@ use palisade_engine::cluster::{LeaseState, Policy};
 use palisade_engine::error::ReadError;
 use palisade_engine::io::clock::Clock;
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::io::simulated::{
+use palisade_engine::{Epoch, Partition, PartitionId, Read};
+use palisade_engine_io::simulated::{
     SimulatedClock, SimulatedNetwork, SimulatedRuntime, TaskGroup,
 };
-use palisade_engine::{Epoch, Partition, PartitionId, Read};
-use palisade_sidecar::state::{self, Command, CreateStream, Done, StreamKind, StreamSettings};
+use palisade_sidecar::types::StreamKind;
+use palisade_sidecar_metadata::state;
+use palisade_sidecar_metadata::state::{Command, CreateStream, Done, StreamSettings};
 
 use super::content;
 use super::grants;

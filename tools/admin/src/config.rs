@@ -6,7 +6,7 @@ use palisade_cli::{ConfigCommand, ConfigGetArgs, ConfigSetArgs};
 use palisade_process::outcome::Outcome;
 use palisade_process::quantities::parse_duration;
 use palisade_sidecar::admin::{AdminChange, ConfigEntry};
-use palisade_sidecar::state::SETTINGS;
+use palisade_sidecar_metadata::state::SETTINGS;
 
 use super::{classify, not_found, show, submit_and_print, terminal_size};
 

@@ -5,7 +5,7 @@ use futures_util::future::join_all;
 use palisade_cli::AdminArgs;
 use palisade_process::outcome::Outcome;
 use palisade_sidecar::admin::AdminClient;
-use palisade_sidecar::role::Finding;
+use palisade_sidecar::types::Finding;
 
 use super::{classify, show};
 

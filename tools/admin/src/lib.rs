@@ -41,7 +41,7 @@ use palisade_cli::{AdminCommand, ChangeArgs, NodeAdminCommand, TransactionComman
 use palisade_process::outcome::{AnsweredRefusal, Outcome, UsageError};
 use palisade_process::runtime::{run_here, run_threaded};
 use palisade_sidecar::admin::{AdminAnswer, AdminChange, AdminError, ChangeRequest};
-use palisade_sidecar::state::OperationId;
+use palisade_sidecar::types::OperationId;
 use serde::Serialize;
 
 /// Runs a command to its end.

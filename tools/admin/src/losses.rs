@@ -7,7 +7,7 @@ use palisade_cli::{ChangeArgs, ConfirmArgs, StreamSetArgs};
 use palisade_process::confirm::{confirm, is_interactive};
 use palisade_process::quantities::counted;
 use palisade_sidecar::admin::StreamHealth;
-use palisade_sidecar::state::StreamKind;
+use palisade_sidecar::types::StreamKind;
 
 /// Warns of a loss, and lets a user at a terminal confirm it. With `--json`, a script gets no text.
 pub(crate) fn warn_and_confirm(

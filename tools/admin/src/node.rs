@@ -7,7 +7,7 @@ use comfy_table::presets::UTF8_FULL_CONDENSED;
 use palisade_cli::{AdminArgs, NodeAdminCommand, NodeDutyArgs, NodeShowArgs};
 use palisade_process::outcome::{Outcome, UsageError};
 use palisade_sidecar::admin::{AdminAnswer, AdminChange, NodeEntry};
-use palisade_sidecar::state::Duty;
+use palisade_sidecar::types::Duty;
 
 use super::status_page::kept;
 use super::{api_name, classify, not_found, print_answer, show, submit};

@@ -3,7 +3,7 @@
 use palisade_cli::{OpCommand, OpShowArgs};
 use palisade_process::outcome::Outcome;
 use palisade_sidecar::admin::OperationEntry;
-use palisade_sidecar::state::{KeptBecause, OperationId, Progress, Stage};
+use palisade_sidecar::types::{KeptBecause, OperationId, Progress, Stage};
 
 use super::{classify, not_found, show};
 

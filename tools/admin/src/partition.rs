@@ -5,8 +5,8 @@ use comfy_table::presets::UTF8_FULL_CONDENSED;
 use palisade_cli::{PartitionCommand, PartitionListArgs, PartitionShowArgs};
 use palisade_process::outcome::Outcome;
 use palisade_sidecar::admin::{AdminChange, PartitionEntry, PartitionHealth};
-use palisade_sidecar::role::ReplicaState;
-use palisade_sidecar::state::{FIRST_EVIDENCE, HISTORY_MAX};
+use palisade_sidecar::types::ReplicaState;
+use palisade_sidecar_metadata::state::{FIRST_EVIDENCE, HISTORY_MAX};
 
 use super::{api_name, classify, not_found, show, submit_and_print};
 

@@ -9,8 +9,8 @@ use palisade_process::outcome::{Outcome, Refusal};
 use palisade_sidecar::admin::{
     AdminAnswer, AdminClient, Adoption, NodeEntry, SafeguardChange, SafeguardRequest,
 };
-use palisade_sidecar::state::{Duty, NodeId, OperationId, PartitionId};
-use palisade_sidecar::types::GROUPS_SUFFIX;
+use palisade_sidecar::types::{Duty, GROUPS_SUFFIX, OperationId};
+use palisade_sidecar_metadata::state::{NodeId, PartitionId};
 use uuid::Uuid;
 
 use crate::{classify, print_answer};

@@ -7,8 +7,7 @@ use comfy_table::Table;
 use comfy_table::presets::NOTHING;
 use palisade_process::quantities::counted;
 use palisade_sidecar::admin::{NodeEntry, StatusReport, Verdict};
-use palisade_sidecar::role::{Job, Majority};
-use palisade_sidecar::state::Duty;
+use palisade_sidecar::types::{Duty, Job, Majority};
 
 use crate::verdict_page::{details, headline};
 

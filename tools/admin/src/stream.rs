@@ -16,8 +16,7 @@ use palisade_sidecar::admin::{
     AdminChange, ConfigureRequest, CreateQueueRequest, CreateStreamRequest, LogCompaction,
     LogEntry, PartitionEntry, StreamHealth,
 };
-use palisade_sidecar::state::{OperationId, QueueConfig, StreamKind};
-use palisade_sidecar::types::CompactionConfig;
+use palisade_sidecar::types::{CompactionConfig, OperationId, QueueConfig, StreamKind};
 use serde::de::IntoDeserializer;
 use serde::de::value::{Error as ValueError, StrDeserializer};
 use serde::{Deserialize, Serialize};

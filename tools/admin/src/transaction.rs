@@ -15,7 +15,7 @@ use palisade_sidecar::client::{
     ClientError, DataClient, DataClientConfig, DataError, Decision, TransactionCalls,
     TransactionSummary,
 };
-use palisade_sidecar::wire::session::PartitionKey;
+use palisade_sidecar_metadata::wire::session::PartitionKey;
 use serde::Serialize;
 
 use super::{api_name, classify, not_found, show};

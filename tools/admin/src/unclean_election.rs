@@ -5,8 +5,8 @@ use palisade_process::outcome::{Outcome, Refusal, UsageError};
 use palisade_sidecar::admin::{
     AdminAnswer, AdminChange, ChangeRequest, PartitionHealth, SafeguardChange,
 };
-use palisade_sidecar::state::{Epoch, OperationId, PartitionId};
-use palisade_sidecar::types::{ReplicaState, ReplicaStatus};
+use palisade_sidecar::types::{OperationId, ReplicaState, ReplicaStatus};
+use palisade_sidecar_metadata::state::{Epoch, PartitionId};
 use tokio::sync::OnceCell;
 
 use crate::losses::warn_and_confirm;

@@ -9,7 +9,7 @@ use palisade_cli::{ChangeArgs, RightsArgs, UserCommand};
 use palisade_process::outcome::{Outcome, UsageError};
 use palisade_sidecar::admin::{AdminAnswer, UserEntry, UserRequest};
 use palisade_sidecar::security::{Rights, Token, User, UserChange};
-use palisade_sidecar::state::OperationId;
+use palisade_sidecar::types::OperationId;
 
 use super::{classify, print_answer, show};
 use crate::new_file::{NewFile, SECRET};

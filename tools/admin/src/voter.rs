@@ -8,7 +8,7 @@ use comfy_table::presets::UTF8_FULL_CONDENSED;
 use palisade_cli::{AdminArgs, ChangeArgs, VoterChangeArgs, VoterCommand, VoterReplaceArgs};
 use palisade_process::outcome::{Outcome, Refusal};
 use palisade_sidecar::admin::{AdminAnswer, AdminChange, AdminClient};
-use palisade_sidecar::role::{VoterChange, VoterStatus};
+use palisade_sidecar::types::{VoterChange, VoterStatus};
 use tokio::time::{Instant, sleep};
 
 use super::{classify, not_found, print_answer, show, submit, submit_and_print};

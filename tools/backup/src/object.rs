@@ -5,8 +5,8 @@ use std::hash::Hasher;
 
 use bytes::Bytes;
 use palisade_engine::StoredBatch;
-use palisade_engine::format::BATCH_HEADER_BYTES;
 use palisade_engine::transfer::split;
+use palisade_engine_format::BATCH_HEADER_BYTES;
 use palisade_object_store::Listing;
 use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;

@@ -6,9 +6,8 @@ use std::time::Duration;
 use palisade_engine::keyed::StateError;
 use palisade_engine::transactions::coordinator::{Coordinator, Joining, Requester};
 use palisade_engine::transactions::{Decision, Participant, Phase, Session, TransactionError};
-use palisade_sidecar::agent::TRANSACTION_PARTITIONS;
 use palisade_sidecar::client::{DataError, TransactionCalls};
-use palisade_sidecar::types::TRANSACTIONS_STREAM;
+use palisade_sidecar::types::{TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM};
 use palisade_sidecar::{RoutingTable, StreamRoute};
 use tokio::time::timeout;
 

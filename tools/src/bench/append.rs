@@ -2,8 +2,8 @@
 //! optionally compared with a raw ring or with a single partition.
 
 use palisade_cli::bench::{AppendArgs, CommonArgs, PartitionsArgs, RawArgs, WriteArgs};
-use palisade_engine::format::GROUP_HEADER_BYTES;
 use palisade_engine::{Engine, Partition};
+use palisade_engine_format::GROUP_HEADER_BYTES;
 use palisade_raw_ring::Host;
 use palisade_raw_ring::stopwatch::Stopwatch;
 

@@ -4,7 +4,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use palisade_engine::{AppendError, AppendOptions, Appended, Durability, Partition, RecordBatch};
+use palisade_engine::error::AppendError;
+use palisade_engine::{AppendOptions, Appended, Durability, Partition, RecordBatch};
 use palisade_raw_ring::stopwatch::Stopwatch;
 
 use super::calls::Calls;

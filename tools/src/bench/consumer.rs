@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use palisade_engine::error::ReadError;
 use palisade_engine::id::Offset;
-use palisade_engine::{Partition, ReadError, StoredBatch, Subscription};
+use palisade_engine::{Partition, StoredBatch, Subscription};
 use palisade_raw_ring::stopwatch::Stopwatch;
 
 use super::appender::STOP_CHECK_INTERVAL;

@@ -79,7 +79,7 @@ fn make_batch(records: u64, record_bytes: u64) -> anyhow::Result<RecordBatch> {
         return Err(too_large(&"a batch needs at least one record").into());
     }
     // Check the size before allocating the record.
-    if record_bytes > palisade_engine::format::BATCH_BYTES_MAX as u64 {
+    if record_bytes > palisade_engine::BATCH_BYTES_MAX as u64 {
         return Err(too_large(&"larger than the maximum batch size").into());
     }
     let mut record = vec![0; usize::try_from(record_bytes)?];

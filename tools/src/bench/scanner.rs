@@ -3,8 +3,9 @@
 
 use std::time::Duration;
 
+use palisade_engine::error::ReadError;
 use palisade_engine::id::Offset;
-use palisade_engine::{Partition, Read, ReadError};
+use palisade_engine::{Partition, Read};
 use palisade_raw_ring::stopwatch::Stopwatch;
 
 use super::calls::Calls;

@@ -8,11 +8,11 @@ use anyhow::{Context, anyhow};
 use futures_executor::block_on;
 use futures_util::future::join_all;
 use palisade_cli::bench::CommonArgs;
-use palisade_engine::engine::{CreateError, OpenError, ShardMetrics};
+use palisade_engine::error::{CreateError, OpenError};
 use palisade_engine::id::{Offset, PartitionId, PartitionIndex, PartitionName, StreamId};
 use palisade_engine::io::disk::DiskSpace;
-use palisade_engine::partition::{AppendOptions, PartitionSettings, PartitionSpec};
-use palisade_engine::{Engine, Partition};
+use palisade_engine::status::ShardMetrics;
+use palisade_engine::{AppendOptions, Engine, Partition, PartitionSettings, PartitionSpec};
 use palisade_raw_ring::stopwatch::{Stopwatch, pause};
 
 use super::make_batch;

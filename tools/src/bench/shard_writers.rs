@@ -5,12 +5,12 @@ use std::cell::Cell;
 use std::sync::mpsc;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use palisade_engine::engine::ShardIndex;
+use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::Disk;
-use palisade_engine::io::environment::{Environment, ShardMain};
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::transport::Transport;
-use palisade_engine::{AppendError, AppendOptions, Durability, Engine, Partition};
+use palisade_engine::io::{Environment, ShardMain};
+use palisade_engine::{AppendOptions, Durability, Engine, Partition, ShardIndex};
 use palisade_raw_ring::stopwatch::Stopwatch;
 
 use super::appender::Batch;

@@ -3,7 +3,7 @@
 use anyhow::Context as _;
 use futures_executor::block_on;
 use palisade_cli::bench::TailArgs;
-use palisade_engine::partition::Read;
+use palisade_engine::Read;
 use palisade_raw_ring::Host;
 
 use super::meter::{Meter, Round, Stop};

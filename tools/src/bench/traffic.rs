@@ -3,7 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use palisade_cli::bench::{BatchSize, Skew};
-use palisade_engine::format::{BATCH_BYTES_MAX, GROUP_HEADER_BYTES};
+use palisade_engine::BATCH_BYTES_MAX;
+use palisade_engine_format::GROUP_HEADER_BYTES;
 
 use super::appender::{Append, Batch};
 use crate::outcome::UsageError;

@@ -15,10 +15,10 @@ mod work;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use palisade_engine::AppendError;
+use palisade_engine::error::AppendError;
 use palisade_sidecar::admin::{AdminClient, AdminError};
 use palisade_sidecar::client::{ClientError, DataClient, DataClientConfig, DataError};
-use palisade_sidecar::wire::hello::HelloRefusal;
+use palisade_sidecar::types::HelloRefusal;
 use tokio::time::{Instant, sleep};
 
 pub(crate) use backup::{backup, restore};

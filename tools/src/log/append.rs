@@ -5,9 +5,9 @@ use std::io::{BufReader, Read, Write};
 
 use anyhow::{Context, anyhow};
 use palisade_cli::LogAppendArgs;
-use palisade_engine::engine::CreateError;
+use palisade_engine::error::{AppendError, CreateError};
 use palisade_engine::id::Offset;
-use palisade_engine::{AppendError, AppendOptions, Partition, RecordBatch};
+use palisade_engine::{AppendOptions, Partition, RecordBatch};
 use palisade_process::quantities::counted;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::sync::oneshot;

@@ -13,10 +13,9 @@ use std::path::Path;
 
 use anyhow::{Context, anyhow};
 use palisade_cli::Io;
-use palisade_engine::Engine;
-use palisade_engine::engine::EngineBuilder;
 use palisade_engine::id::PartitionName;
-use palisade_engine::offline::{self, OfflineError};
+use palisade_engine::offline::OfflineError;
+use palisade_engine::{Engine, EngineBuilder, offline};
 
 use crate::outcome::{Refusal, UsageError, is_refusal};
 

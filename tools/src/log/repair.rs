@@ -3,10 +3,12 @@
 use std::io::{self, Write};
 
 use palisade_cli::{Io, LogRepairArgs};
-use palisade_engine::engine::{Coordinator, IoChoice, JournalFault, OpenReport, PartitionOpened};
-use palisade_engine::format::DirectoryMode;
-use palisade_engine::offline;
-use palisade_engine::partition::{LostRecords, Recovery, SetAside};
+use palisade_engine::cluster::Coordinator;
+use palisade_engine::status::{
+    JournalFault, LostRecords, OpenReport, PartitionOpened, Recovery, SetAside,
+};
+use palisade_engine::{IoChoice, offline};
+use palisade_engine_format::DirectoryMode;
 use serde_json::{Value, json};
 
 use super::{builder_of, close_engine, offline_error, open_engine, open_standalone};

@@ -5,8 +5,9 @@ use std::io::Write;
 use comfy_table::Table;
 use comfy_table::presets::UTF8_FULL_CONDENSED;
 use palisade_cli::LogDirectoryArgs;
-use palisade_engine::format::{Checkpoint, DirectoryMode};
-use palisade_engine::offline::{self, PartitionContents};
+use palisade_engine::offline;
+use palisade_engine::offline::PartitionContents;
+use palisade_engine_format::{Checkpoint, DirectoryMode};
 use serde_json::{Value, json};
 
 use crate::outcome::Outcome;

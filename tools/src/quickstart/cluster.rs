@@ -10,10 +10,9 @@ use palisade_cluster::{Member, Members, own_command};
 use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::Clock;
 use palisade_sidecar::admin::AdminClient;
-use palisade_sidecar::agent::NodeStatus;
 use palisade_sidecar::client::{DataClient, DataClientConfig};
-use palisade_sidecar::role::Timings;
-use palisade_sidecar::voter::Voter;
+use palisade_sidecar::types::NodeStatus;
+use palisade_sidecar::{Timings, Voter};
 
 const VOTERS: usize = 3;
 /// The number of data nodes.

@@ -30,7 +30,7 @@ use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::Clock;
 use palisade_sidecar::admin::{AdminAnswer, CreateStreamRequest};
 use palisade_sidecar::client::DataClient;
-use palisade_sidecar::state::{Policy, StreamKind};
+use palisade_sidecar::types::{Policy, StreamKind};
 
 use crate::outcome::Outcome;
 use crate::signals::StopSignals;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
-use palisade_engine::shard::as_other_thread;
+use palisade_engine::io::as_other_thread;
 use palisade_sidecar::admin::{AdminAnswer, AdminChange, ConfigureRequest, CreateStreamRequest};
 use palisade_sidecar::types::Policy;
 use palisade_sidecar::{NodeConfig, Timings};

@@ -380,7 +380,7 @@ pub fn writes_directly_or_skips(what: &str) -> bool {
     let directory = std::path::Path::new(env!("CARGO_TARGET_TMPDIR"));
     let file = tempfile::tempfile_in(directory).unwrap();
     let told = statx(&file, c"", AtFlags::EMPTY_PATH, StatxFlags::DIOALIGN);
-    let findings = palisade_engine::io::probe::probe(directory, 0);
+    let findings = palisade_engine_io::probe::probe(directory, 0);
     let is_direct = told.is_ok_and(|told| told.stx_dio_offset_align > 0)
         && !findings.iter().any(|found| found.forbids_ring());
     if !is_direct {

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use palisade_engine::id::Epoch;
-use palisade_sidecar::state::HISTORY_MAX;
+use palisade_sidecar_metadata::state::HISTORY_MAX;
 use serde_json::{Value, json};
 
 use crate::harness::Cluster;

@@ -4,11 +4,11 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use palisade_sidecar::wire::data::{
+use palisade_sidecar_metadata::wire::data::{
     AppendRequest, DataError, Durability, Request, Response, head, split,
 };
-use palisade_sidecar::wire::hello::{Hello, HelloAnswer};
-use palisade_sidecar::wire::session::PartitionKey;
+use palisade_sidecar_metadata::wire::hello::{Hello, HelloAnswer};
+use palisade_sidecar_metadata::wire::session::PartitionKey;
 
 use crate::harness::history::batch_of;
 use crate::harness::{Cluster, TIMEOUT};

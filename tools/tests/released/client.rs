@@ -8,9 +8,9 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use bytes::Bytes;
-use palisade_sidecar::wire::data::{Request, Response, split};
-use palisade_sidecar::wire::hello::HelloAnswer;
-use palisade_sidecar::wire::records::ReceivedBatch;
+use palisade_sidecar_metadata::wire::data::{Request, Response, split};
+use palisade_sidecar_metadata::wire::hello::HelloAnswer;
+use palisade_sidecar_metadata::wire::records::ReceivedBatch;
 use serde_json::Value;
 
 use super::{fixture, lines, until_read, upgraded_cluster};

@@ -5,9 +5,9 @@ use std::net::TcpStream;
 
 use palisade_process::certificates::Holder;
 use palisade_sidecar::admin::AdminClient;
-use palisade_sidecar::role::SESSION_MAGIC;
-use palisade_sidecar::wire::encode;
-use palisade_sidecar::wire::hello::{Hello, Lane};
+use palisade_sidecar::types::Lane;
+use palisade_sidecar_metadata::wire::encode;
+use palisade_sidecar_metadata::wire::hello::{Hello, SESSION_MAGIC};
 use serde_json::Value;
 
 use super::secured::{As, MEMBER, Secured};

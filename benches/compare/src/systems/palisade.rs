@@ -15,11 +15,10 @@ use palisade_benches::executor::block_on;
 use palisade_benches::load::{on_shard, wait_for};
 use palisade_benches::placement::Placed;
 use palisade_benches::stopwatch::{Stopwatch, pause};
-use palisade_engine::blocking::{self, LocalEngine};
-use palisade_engine::engine::{Engine, Partition};
-use palisade_engine::format::RecordBatch;
+use palisade_engine::{blocking, Engine, Partition, RecordBatch, AppendOptions, Durability, Read};
+use palisade_engine::blocking::LocalEngine;
 use palisade_engine::id::{Offset, PartitionName};
-use palisade_engine::partition::{AppendError, AppendOptions, Durability, Read};
+use palisade_engine::error::AppendError;
 use tokio::sync::oneshot;
 
 use super::run::Run;

@@ -1,6 +1,5 @@
 //! The gate: what the coordinator's threads and the shards share.
 
-pub(crate) mod admission_clock;
 pub(super) mod backdated;
 pub(crate) mod committed_retention;
 pub(crate) mod compactions;

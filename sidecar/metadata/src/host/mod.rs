@@ -21,7 +21,7 @@ use std::rc::Rc;
 use palisade_engine::io::Environment;
 use palisade_engine::io::clock::Clock;
 use palisade_engine::io::runtime::LocalFuture;
-use palisade_engine::io::simulated::{SimulatedDisk, SimulatedTransport};
+use palisade_engine_io::simulated::{SimulatedDisk, SimulatedTransport};
 use uuid::Uuid;
 
 use self::files::FileSystem;

@@ -5,11 +5,11 @@ use std::io;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
-use palisade_engine::engine::{Engine, LockedFile};
+use palisade_engine::Engine;
 use palisade_engine::error::OpenError;
 use palisade_engine::id::StorageId;
 use palisade_engine::io::disk::DiskSpace;
-use palisade_engine::io::{StorageFinding, probe_storage};
+use palisade_engine::io::{LockedFile, StorageFinding, probe_storage};
 use palisade_engine::offline::kept_files;
 use rustix::fs::{CWD, RenameFlags, renameat_with, statfs, statvfs};
 use rustix::io::Errno;

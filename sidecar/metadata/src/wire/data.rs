@@ -18,6 +18,8 @@ pub use crate::state::position::Watermarks;
 
 /// The maximum size of a frame's head.
 pub const HEAD_BYTES_MAX: usize = 4 << 20;
+/// The most batch bytes in one read response, unless the first batch alone is larger.
+pub const READ_BYTES_MAX: usize = 1 << 20;
 
 /// The version and the length of the head.
 pub const PREFIX_BYTES: usize = 5;

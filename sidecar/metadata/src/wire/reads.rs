@@ -6,9 +6,9 @@
 
 #![expect(missing_docs, reason = "internal to the sidecar")]
 
-use palisade_engine::format::EpochStart;
 use palisade_engine::groups::CommitOrder;
 use palisade_engine::{Epoch, LogBounds, Offset};
+use palisade_engine_format::EpochStart;
 use serde::{Deserialize, Serialize};
 
 use super::consumers::{ConsumerCall, ConsumerRequest};

@@ -4,8 +4,8 @@
 
 use bytes::Bytes;
 use palisade_engine::error::BatchError;
-use palisade_engine::format::BATCH_HEADER_BYTES;
 use palisade_engine::{Compression, Encoding, Record, RecordLayout, WallTime};
+use palisade_engine_format::BATCH_HEADER_BYTES;
 
 use super::WireError;
 use super::data::BatchHead;

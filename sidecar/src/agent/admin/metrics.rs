@@ -1,6 +1,7 @@
 //! The node's metrics in `/metrics`.
 
-use palisade_engine::engine::{Engine, PackMetrics, ShardMetrics};
+use palisade_engine::Engine;
+use palisade_engine::status::{PackMetrics, ShardMetrics};
 use palisade_sidecar_metadata::wire::session::health::PeerLag;
 
 use super::status::{

@@ -6,8 +6,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use palisade_engine::engine::{Engine, PartitionStatus};
-use palisade_engine::partition::LeaseState;
+use palisade_engine::Engine;
+use palisade_engine::cluster::LeaseState;
+use palisade_engine::status::PartitionStatus;
 use palisade_sidecar_metadata::host::HashSet;
 use palisade_sidecar_metadata::security::Access;
 use palisade_sidecar_metadata::state::{Duty, Refusal, View};

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use palisade_engine::partition::LeaseState;
+use palisade_engine::cluster::LeaseState;
 use palisade_engine::status::{PackMetrics, PartitionCounts, PartitionStatus, ShardMetrics};
 use palisade_engine::{Engine, PartitionId};
 use palisade_sidecar_metadata::millis::millis;

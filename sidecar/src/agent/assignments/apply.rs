@@ -8,21 +8,21 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
-use palisade_engine::Setting;
-use palisade_engine::engine::{Engine, Gate, Partition, RetentionGate};
-use palisade_engine::format::{Descriptor, Member, Policy, ReplicaSet};
+use palisade_engine::cluster::{
+    Descriptor, Gate, Grant, GrantError, LogPoint, Member, Policy, PromiseError, ReplicaSet,
+    RetentionGate,
+};
+use palisade_engine::error::{ChangeError, CreateError};
 use palisade_engine::id::{
     Epoch, NodeId, Offset, PartitionId, PartitionIndex, PartitionName, StorageId, StreamId,
     StreamName,
 };
-use palisade_engine::partition::{
-    ChangeError, Grant, GrantError, PartitionSettings, PartitionSpec, PromiseError, RetentionLimits,
+use palisade_engine::{
+    Engine, Partition, PartitionSettings, PartitionSpec, RetentionLimits, Setting, transfer,
 };
-use palisade_engine::replica::LogPoint;
-use palisade_engine::shard::CreateError;
-use palisade_engine::transfer;
+use palisade_sidecar_metadata::wire::session;
 use palisade_sidecar_metadata::wire::session::{
-    self, GrantFrame, GrantReport, GrantReportOutcome, MetadataPoint, PartitionKey, Revocation,
+    GrantFrame, GrantReport, GrantReportOutcome, MetadataPoint, PartitionKey, Revocation,
 };
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -341,7 +341,7 @@ fn set_of(replicas: &[session::Replica], ack_quorum: u8) -> Result<ReplicaSet, A
         })
         .collect();
     let members = members.ok_or(ApplyError::Malformed("a replica without an id"))?;
-    if members.is_empty() || members.len() > palisade_engine::format::REPLICAS_MAX {
+    if members.is_empty() || members.len() > palisade_engine::cluster::REPLICAS_MAX {
         return Err(ApplyError::Malformed("an empty or oversized replica set"));
     }
     if !(1..=members.len()).contains(&usize::from(ack_quorum)) {

@@ -7,7 +7,8 @@
 
 use std::collections::BTreeSet;
 
-use palisade_engine::engine::{Engine, RetentionGate};
+use palisade_engine::Engine;
+use palisade_engine::cluster::RetentionGate;
 use palisade_sidecar_metadata::wire::WireError;
 use palisade_sidecar_metadata::wire::session::{
     FromNode, GrantFrame, GrantReport, GrantReportOutcome, PartitionKey, Push, Revocation, SealSet,

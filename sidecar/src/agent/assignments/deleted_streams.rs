@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::stream::{self, StreamExt};
-use palisade_engine::engine::Engine;
+use palisade_engine::Engine;
+use palisade_engine::error::ChangeError;
 use palisade_engine::id::PartitionId;
-use palisade_engine::partition::ChangeError;
 use palisade_sidecar_metadata::timings::Timings;
 use palisade_sidecar_metadata::wire::session::FromNode;
 use tokio::sync::mpsc;

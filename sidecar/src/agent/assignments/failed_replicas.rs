@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use palisade_engine::PartitionId;
-use palisade_engine::engine::Engine;
 use palisade_engine::status::ReplicaFault as EngineFault;
+use palisade_engine::{Engine, PartitionId};
 
 use palisade_sidecar_metadata::state::ReplicaFault;
 use palisade_sidecar_metadata::wire::session::{FailedCopy, FromNode, PartitionKey};

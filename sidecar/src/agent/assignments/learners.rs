@@ -5,11 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use palisade_engine::cluster::CopyStatus;
-use palisade_engine::engine::{Engine, Gate};
-use palisade_engine::format::Member;
+use palisade_engine::Engine;
+use palisade_engine::cluster::{CopyStatus, Gate, GrantError, Member};
 use palisade_engine::id::{Epoch, NodeId, Offset, StorageId};
-use palisade_engine::partition::GrantError;
 use palisade_sidecar_metadata::wire::session::health::{LISTED_LEARNERS_MAX, LearnerProgress};
 use palisade_sidecar_metadata::wire::session::{CopiesReport, FromNode, GrantFrame, PartitionKey};
 use tokio::sync::mpsc;

@@ -4,10 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use palisade_engine::engine::{Engine, ShardIndex};
-use palisade_engine::format::{Member, ReplicaSet};
+use palisade_engine::cluster::{Member, PromiseError, PromiseRequest, ReplicaSet};
 use palisade_engine::id::Epoch;
-use palisade_engine::partition::{PromiseError, PromiseRequest};
+use palisade_engine::{Engine, ShardIndex};
 use palisade_sidecar_metadata::wire::session::{
     FromNode, GrantFrame, LogPlace, PartitionKey, PromiseOutcome, PromiseReport, Replica, SealSet,
     TermFrame, TermReport,

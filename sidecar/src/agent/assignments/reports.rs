@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use palisade_engine::engine::Engine;
-use palisade_engine::partition::GateEvent;
+use palisade_engine::Engine;
+use palisade_engine::cluster::GateEvent;
 use palisade_sidecar_metadata::rare_warning::RareWarning;
 use palisade_sidecar_metadata::wire::session::{
     FromNode, GrantReport, GrantReportOutcome, PartitionKey,

@@ -8,8 +8,9 @@
 use std::sync::Arc;
 
 use futures_util::stream::{self, StreamExt};
-use palisade_engine::engine::{Engine, PartitionStatus};
-use palisade_engine::partition::PromiseError;
+use palisade_engine::Engine;
+use palisade_engine::cluster::PromiseError;
+use palisade_engine::status::PartitionStatus;
 use palisade_sidecar_metadata::wire::session::{
     FromNode, GRANTS_PER_PUSH_MAX, GrantFrame, PartitionKey,
 };

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use palisade_engine::engine::Engine;
+use palisade_engine::Engine;
 use palisade_sidecar_metadata::wire::session::{
     FromNode, GrantReport, GrantReportOutcome, PartitionKey,
 };

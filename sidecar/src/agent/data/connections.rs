@@ -11,7 +11,7 @@ use palisade_sidecar_metadata::net::descriptors::Descriptors;
 use tokio::sync::Notify;
 
 /// The most client connections of one data port. A low limit on open files reduces this number.
-pub const CONNECTIONS_MAX: usize = 4_096;
+pub(crate) const CONNECTIONS_MAX: usize = 4_096;
 /// The most connections that have not identified themselves as a client or a node yet.
 const HANDSHAKES_MAX: usize = 1_024;
 /// At the limit, one in this many handshakes is evicted at once. Each eviction scans all of them,
@@ -216,7 +216,7 @@ impl Evictable for Admitted {
 
 #[cfg(test)]
 mod tests {
-    use palisade_engine::io::simulated::SimulatedRuntime;
+    use palisade_engine_io::simulated::SimulatedRuntime;
 
     use super::*;
 

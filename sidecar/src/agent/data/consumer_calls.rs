@@ -11,12 +11,12 @@ use palisade_sidecar_metadata::wire::consumers::{
     ConsumerCall, ConsumerRequest, ConsumerResponse, DeliveryHead, GroupCall, GroupPosition,
     LIST_MAX, QueueCall, QueueCounts, StoredOffset,
 };
-use palisade_sidecar_metadata::wire::data::DataError;
+use palisade_sidecar_metadata::wire::data::{DataError, READ_BYTES_MAX};
 use palisade_sidecar_metadata::wire::reads::Origin;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::outbox::Batches;
-use super::shard_port::{READ_BYTES_MAX, READ_WAIT_MAX, ShardPort, TRANSACTION_WAIT};
+use super::shard_port::{READ_WAIT_MAX, ShardPort, TRANSACTION_WAIT};
 use crate::agent::consumers::errors::{group_failed, queue_failed};
 use crate::agent::consumers::groups::GroupService;
 use crate::agent::consumers::{Hosted, voters};

@@ -3,19 +3,21 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use palisade_engine::error::BatchError;
-use palisade_engine::format::{Encoding, Producer, RecordBatch, RecordLayout, StoredBatch};
+use palisade_engine::error::{AppendError, BatchError, ReadError};
 use palisade_engine::id::Offset;
 use palisade_engine::io::clock::WallTime;
-use palisade_engine::partition::{
-    AppendError, AppendOptions, Appended, Durability, ReadAnswer, ReadError, Watermarks,
+use palisade_engine::{
+    AppendOptions, Appended, Durability, Encoding, Producer, ReadAnswer, RecordBatch, RecordLayout,
+    StoredBatch, Watermarks,
 };
 use palisade_sidecar_metadata::millis::millis;
-use palisade_sidecar_metadata::wire::data::{self, AppendRequest, BatchHead, DataError, Response};
+use palisade_sidecar_metadata::wire::data;
+use palisade_sidecar_metadata::wire::data::{
+    AppendRequest, BatchHead, DataError, READ_BYTES_MAX, Response,
+};
 use palisade_sidecar_metadata::wire::encoded::BatchFormat;
 
 use super::outbox::Batches;
-use super::shard_port::READ_BYTES_MAX;
 
 /// Returns the engine options for an append request.
 pub(crate) fn options_of(request: &AppendRequest) -> AppendOptions {

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use palisade_engine::cluster::{LinkError, is_hello};
 use palisade_engine::io::tls::SecureConnection;
 use palisade_engine::io::transport::{Connection, TransportError};
-use palisade_engine::replica::{LinkError, is_hello};
 use palisade_sidecar_metadata::net::refusals::log_refusal;
 use palisade_sidecar_metadata::security::Caller;
 use palisade_sidecar_metadata::wire::data::{Request, Response, head, split};

@@ -16,7 +16,8 @@ use palisade_sidecar_metadata::security::{AUDIT_TARGET, Action, Caller};
 use palisade_sidecar_metadata::state::{GROUPS_SUFFIX, StreamRole, TRANSACTIONS_STREAM};
 use palisade_sidecar_metadata::wire::consumers::{ConsumerCall, ConsumerRequest, QueueCall};
 use palisade_sidecar_metadata::wire::data::{
-    AppendRequest, DataError, Durability, PREFIX_BYTES, ReadRequest, Request, Response, split_as,
+    AppendRequest, DataError, Durability, PREFIX_BYTES, READ_BYTES_MAX, ReadRequest, Request,
+    Response, split_as,
 };
 use palisade_sidecar_metadata::wire::discovery::FromClient;
 use palisade_sidecar_metadata::wire::encoded::{Reply, RequestV11, split_request};
@@ -38,13 +39,13 @@ use super::convert::{batch_refused, options_of};
 use super::outbox::{Batches, Ticket};
 use super::responses::{Pending, REQUESTS_IN_FLIGHT_MAX, Responses};
 use super::server::ConnectionError;
-use super::shard_port::{READ_BYTES_MAX, ShardPort};
+use super::shard_port::ShardPort;
 use super::shared_reads::SharedReads;
 use super::transaction_calls::TransactionServer;
 use super::{consumer_calls, transfers};
 
 /// The most reads in flight on one connection. Further reads are rejected as busy.
-pub const READS_IN_FLIGHT_MAX: usize = 64;
+pub(crate) const READS_IN_FLIGHT_MAX: usize = 64;
 
 /// The bytes that the reads of one connection may ask for before their responses are sent. Further
 /// reads wait.

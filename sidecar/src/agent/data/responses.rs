@@ -26,7 +26,7 @@ use super::shard_port::ShardPort;
 
 /// The most requests in flight on one connection. At this limit the node stops reading from the
 /// connection.
-pub const REQUESTS_IN_FLIGHT_MAX: usize = 1_024;
+pub(crate) const REQUESTS_IN_FLIGHT_MAX: usize = 1_024;
 
 /// While the writes of a shard hold more bytes of batches than this, a client that has not taken
 /// its batches after `STALLED_AFTER` is disconnected.

@@ -7,14 +7,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use palisade_engine::engine::{Engine, ShardIndex};
+use palisade_engine::cluster::LinkError;
 use palisade_engine::io::disk::Disk;
 use palisade_engine::io::tls::SecureConnection;
 use palisade_engine::io::transport::{
     Connection, Listener, SharedListener, Transport, TransportError,
 };
 use palisade_engine::io::{Environment, ShardMain};
-use palisade_engine::replica::LinkError;
+use palisade_engine::{Engine, ShardIndex};
 use palisade_sidecar_metadata::rare_warning::RareWarning;
 use palisade_sidecar_metadata::security::Access;
 use palisade_sidecar_metadata::stop_flag::raised;

@@ -7,14 +7,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use palisade_engine::error::ReadError;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::{
-    Encoding, Engine, Epoch, Freshness, Offset, Partition, Read, ReadAnswer, ReadError,
-    RecordLayout, ShardIndex, Wait,
+    Encoding, Engine, Epoch, Freshness, Offset, Partition, Read, ReadAnswer, RecordLayout,
+    ShardIndex, Wait,
 };
 use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::state::{KAFKA_GROUPS_STREAM, StreamRole};
-use palisade_sidecar_metadata::wire::data::{DataError, ReadRequest};
+use palisade_sidecar_metadata::wire::data::{DataError, READ_BYTES_MAX, ReadRequest};
 use palisade_sidecar_metadata::wire::encoded::Reply;
 use palisade_sidecar_metadata::wire::reads::{Bounds, Guarantee};
 use palisade_sidecar_metadata::wire::session::PartitionKey;
@@ -24,9 +25,6 @@ use super::convert::{read_answer, read_failed};
 use super::outbox::Batches;
 use super::server::DataService;
 use crate::agent::assignments::apply::partition_id;
-
-/// The most batch bytes in one read response, unless the first batch alone is larger.
-pub const READ_BYTES_MAX: usize = 1 << 20;
 
 /// The longest time that a read waits for a record, whatever it requests. Its client may be gone.
 pub(super) const READ_WAIT_MAX: Duration = Duration::from_secs(30);

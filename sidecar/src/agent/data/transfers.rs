@@ -9,7 +9,7 @@ use palisade_engine::Offset;
 use palisade_engine::error::{AppendError, ChangeError};
 use palisade_engine::transfer::{self, AppendTimes, Exported, ImportError};
 use palisade_sidecar_metadata::state::StreamRole;
-use palisade_sidecar_metadata::wire::data::{DataError, Response};
+use palisade_sidecar_metadata::wire::data::{DataError, READ_BYTES_MAX, Response};
 use palisade_sidecar_metadata::wire::encoded::Reply;
 use palisade_sidecar_metadata::wire::reads::Transfer;
 use palisade_sidecar_metadata::wire::session::PartitionKey;
@@ -17,7 +17,7 @@ use tokio::sync::Semaphore;
 
 use super::convert::{append_failed, read_failed};
 use super::outbox::Batches;
-use super::shard_port::{READ_BYTES_MAX, ShardPort, TRANSACTION_WAIT};
+use super::shard_port::{ShardPort, TRANSACTION_WAIT};
 
 pub(super) fn serve(
     port: Rc<ShardPort>,

@@ -24,7 +24,7 @@ const LOCK_NAME: &str = "node.lock";
 
 /// The identity of a node, which persists across restarts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NodeIdentity {
+pub(crate) struct NodeIdentity {
     /// The node's name.
     pub name: String,
     /// A random id, generated when the directory is first used and again after a rollback. Replica
@@ -38,7 +38,7 @@ pub struct NodeIdentity {
 
 /// A node's cluster and its id in that cluster. Neither ever changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Membership {
+pub(crate) struct Membership {
     /// The cluster id.
     pub cluster: u128,
     /// The node id.

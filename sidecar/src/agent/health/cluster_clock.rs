@@ -176,9 +176,7 @@ fn micros(duration: Duration) -> u64 {
 mod tests {
     use std::sync::Arc;
 
-    use palisade_engine::engine::{Engine, EngineConfig, IoChoice};
-    use palisade_engine::format::RecordBatch;
-    use palisade_engine::partition::AppendOptions;
+    use palisade_engine::{AppendOptions, Engine, EngineConfig, IoChoice, RecordBatch};
 
     use super::*;
 

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use palisade_engine::engine::ShardMetrics;
+use palisade_engine::status::ShardMetrics;
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::host::files::{File, Mode};
 use rustix::io::Errno;

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use palisade_engine::Engine;
+use palisade_engine::cluster::LeaseState;
 use palisade_engine::compaction::CompactionError;
 use palisade_engine::error::ChangeError;
-use palisade_engine::partition::LeaseState;
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::state::GROUPS_SUFFIX;

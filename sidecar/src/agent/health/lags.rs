@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use palisade_engine::engine::Engine;
+use palisade_engine::Engine;
 use palisade_engine::id::Epoch;
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::wire::session::MetadataPoint;

@@ -6,7 +6,7 @@ use std::io;
 use std::path::Path;
 
 use palisade_engine::Engine;
-use palisade_engine::engine::PartitionOpened;
+use palisade_engine::status::PartitionOpened;
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::host::files::Mode;
 use palisade_sidecar_metadata::status::Finding;

@@ -22,7 +22,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use palisade_engine::engine::Engine;
+use palisade_engine::Engine;
 use palisade_engine::status::ReplicaFault;
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::host::task::spawn_blocking;

@@ -18,9 +18,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
-use palisade_engine::engine::{Engine, PartitionStatus};
+use palisade_engine::Engine;
 use palisade_engine::id::{Epoch, NodeId, PartitionId};
 use palisade_engine::io::clock::ClockReading;
+use palisade_engine::status::PartitionStatus;
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::timings::Timings;
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use palisade_engine::engine::Engine;
+use palisade_engine::Engine;
 use palisade_engine::io::clock::ClockReading;
 use palisade_sidecar_metadata::net::backoff::Backoff;
 use palisade_sidecar_metadata::state::Stamp;

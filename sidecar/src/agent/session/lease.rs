@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use palisade_engine::engine::Lease;
+use palisade_engine::cluster::Lease;
 use palisade_engine::io::clock::ClockReading;
 use palisade_sidecar_metadata::net::backoff::Backoff;
 use palisade_sidecar_metadata::net::stream::Stream;
@@ -155,7 +155,7 @@ pub(crate) fn use_lease(
     session.record_confirmation(sent);
     if let Some(engine) = context.engine() {
         let lease = Lease { sent, duration, lineage: at.lineage, index: at.index };
-        if !matches!(engine.gate().renew(lease), palisade_engine::partition::Renewal::Dropped) {
+        if !matches!(engine.gate().renew(lease), palisade_engine::cluster::Renewal::Dropped) {
             session.count_renewal();
         }
     }
@@ -164,7 +164,7 @@ pub(crate) fn use_lease(
 fn shard_progress(context: &NodeContext) -> Vec<ShardProgress> {
     let Some(engine) = context.engine() else { return Vec::new() };
     let now = context.now().boottime;
-    let progress = |shard: &palisade_engine::engine::ShardMetrics| ShardProgress {
+    let progress = |shard: &palisade_engine::status::ShardMetrics| ShardProgress {
         turns: shard.turns,
         oldest_io_us: shard.oldest_write.map_or(0, |since| {
             u64::try_from(now.saturating_sub(since).as_micros()).unwrap_or(u64::MAX)

@@ -3,8 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use palisade_engine::format;
-use palisade_engine::replica::seal::{self, Answer};
+use palisade_engine::cluster;
+use palisade_engine::cluster::seal;
+use palisade_engine::cluster::seal::Answer;
 use palisade_sidecar_metadata::state::{
     Duty, Epoch, LogPoint, NodeId, Partition, PartitionId, Reason, ReplicaSet, StorageId, View,
     Won, name,
@@ -220,17 +221,17 @@ pub(crate) fn won(
     }
 }
 
-pub(crate) fn member_of(node: NodeId, storage: StorageId) -> Option<format::Member> {
+pub(crate) fn member_of(node: NodeId, storage: StorageId) -> Option<cluster::Member> {
     let storage = palisade_engine::id::StorageId(storage.0.as_u128());
-    palisade_engine::id::NodeId::new(node.0).map(|node| format::Member { node, storage })
+    palisade_engine::id::NodeId::new(node.0).map(|node| cluster::Member { node, storage })
 }
 
-pub(crate) fn set_of((set, ack_quorum): &ReplicaSet) -> Option<format::ReplicaSet> {
+pub(crate) fn set_of((set, ack_quorum): &ReplicaSet) -> Option<cluster::ReplicaSet> {
     let members: Option<_> = set.iter().map(|(node, storage)| member_of(*node, *storage)).collect();
-    members.map(|members| format::ReplicaSet { members, ack_quorum: *ack_quorum })
+    members.map(|members| cluster::ReplicaSet { members, ack_quorum: *ack_quorum })
 }
 
-pub(crate) fn point_of(point: LogPoint) -> palisade_engine::replica::LogPoint {
+pub(crate) fn point_of(point: LogPoint) -> palisade_engine::cluster::LogPoint {
     let epoch = palisade_engine::id::Epoch::from_packed(point.epoch.packed());
-    palisade_engine::replica::LogPoint::new(epoch, palisade_engine::id::Offset(point.end))
+    palisade_engine::cluster::LogPoint::new(epoch, palisade_engine::id::Offset(point.end))
 }

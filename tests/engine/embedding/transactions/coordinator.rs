@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
+use palisade_engine::error::AppendError;
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::io::simulated::SimulatedClockKind::Wall;
 use palisade_engine::keyed::StateError;
 use palisade_engine::transactions::coordinator::{
     Coordinator, Joining, Participants, Renewal, Requester,
@@ -15,7 +15,8 @@ use palisade_engine::transactions::coordinator::{
 use palisade_engine::transactions::{
     Decision, Participant, Phase, Session, TIMEOUT_DEFAULT, TransactionError, TransactionId,
 };
-use palisade_engine::{AppendError, Partition, PartitionId, id};
+use palisade_engine::{Partition, PartitionId, id};
+use palisade_engine_io::simulated::SimulatedClockKind::Wall;
 use palisade_tests::world::name;
 use palisade_tests::{SimulatedWorld, World};
 

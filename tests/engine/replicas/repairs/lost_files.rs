@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use palisade_engine::cluster::{PromiseError, UnknownLog};
 use palisade_engine::id::{Offset, Position};
-use palisade_engine::partition::ReplicaFault;
-use palisade_engine::replica::rules::Rules;
+use palisade_engine::status::ReplicaFault;
+use palisade_engine_format::rules::Rules;
 use palisade_tests::{Cluster, read_log};
 
 use crate::journals::stored_checkpoint;

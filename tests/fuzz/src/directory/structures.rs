@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use palisade_engine::format::FRAME_ENTRY_BYTES;
+use palisade_engine_format::FRAME_ENTRY_BYTES;
 
 const HEADER_CRC: Range<usize> = 8..12;
 const WRAPPED_HEADER_BYTES: usize = 24;
@@ -79,7 +79,7 @@ fn header_crc(header: &[u8]) -> Option<u32> {
 
 #[cfg(test)]
 mod tests {
-    use palisade_engine::format::Checkpoint;
+    use palisade_engine_format::Checkpoint;
 
     use super::*;
 

@@ -8,11 +8,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use palisade_engine::cluster::seal::{self, Answer};
-use palisade_engine::cluster::{LogPoint, Policy, ReplicaSet};
+use palisade_engine::cluster::seal::Answer;
+use palisade_engine::cluster::{LogPoint, Policy, ReplicaSet, seal};
 use palisade_engine::id::{NodeId, StorageId};
-use palisade_engine::partition::promise::{PromiseVerdict, judge_promise, judge_take_up};
 use palisade_engine::{Epoch, Offset};
+use palisade_engine_protocol::{PromiseVerdict, judge_promise, judge_take_up};
 
 use super::Rule;
 use crate::simulation::history::{

@@ -9,9 +9,9 @@ use futures_util::future::{Either, select};
 use palisade_engine::cluster::{GateEvent, LogPoint, Policy, ReplicaSet};
 use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
-use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::replica::rules::Rules;
 use palisade_engine::{AppendOptions, Appended, Epoch, Freshness, Offset, Read};
+use palisade_engine_format::rules::Rules;
+use palisade_engine_io::simulated::{Fault, FaultKind};
 
 use crate::cluster::{Cluster, PARTITION};
 use crate::simulation::content;

@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use palisade_engine::io::disk::DiskOperation;
-use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::replica::rules::{Rule, Rules};
+use palisade_engine_format::rules::{Rule, Rules};
+use palisade_engine_io::simulated::{Fault, FaultKind};
 
 use super::driver::{Driver, STEP};
 use crate::cluster::PARTITION;

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use palisade_engine::cluster::{LeaseState, Policy};
 use palisade_engine::io::clock::ClockReading;
-use palisade_engine::partition::LeaseTerm;
-use palisade_sidecar::session::{DRIFT_PER_MILLE, LeaseRules, LeaseTable, Reading, Run};
+use palisade_engine_protocol::LeaseTerm;
+use palisade_sidecar_voter::controller::{DRIFT_PER_MILLE, LeaseRules, LeaseTable, Reading, Run};
 
 use super::Rule;
 use super::abstract_protocol::epoch;

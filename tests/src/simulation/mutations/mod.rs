@@ -11,7 +11,7 @@ mod engine_scripts;
 mod leases;
 mod scripts;
 
-use palisade_engine::replica::rules::{Rule as EngineRule, Rules};
+use palisade_engine_format::rules::{Rule as EngineRule, Rules};
 
 use super::checkers::{self, Violation};
 use super::history::History;

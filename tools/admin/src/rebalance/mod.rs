@@ -14,7 +14,7 @@ use palisade_cli::RebalanceArgs;
 use palisade_process::outcome::{AnsweredRefusal, Outcome};
 use palisade_process::quantities::counted;
 use palisade_sidecar::admin::{AdminClient, AdminError, PartitionEntry};
-use palisade_sidecar::state::Duty;
+use palisade_sidecar::types::Duty;
 use serde::Serialize;
 
 use super::{classify, show};

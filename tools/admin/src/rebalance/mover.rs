@@ -8,7 +8,7 @@ use std::time::Duration;
 use palisade_sidecar::admin::{
     AdminAnswer, AdminChange, AdminClient, AdminError, ChangeRequest, PartitionEntry,
 };
-use palisade_sidecar::state::{OperationId, Stage};
+use palisade_sidecar::types::{OperationId, Stage};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::plan::Move;

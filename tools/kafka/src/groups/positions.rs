@@ -6,11 +6,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::stream::{self, Stream, StreamExt, TryStreamExt};
-use palisade_sidecar::agent::Claim;
 use palisade_sidecar::client::{
     ClientError, CommitOrder, DataClient, DataError, GroupClient, StoredOffset,
 };
-use palisade_sidecar::types::GROUPS_SUFFIX;
+use palisade_sidecar::types::{Claim, GROUPS_SUFFIX};
 use palisade_sidecar::{RoutingTable, StreamRoute};
 
 use super::directory::Directory;

@@ -92,8 +92,8 @@ impl PortMain {
     /// `spawn_main` would also compile the port for the simulated disk.
     #[cfg(not(feature = "simulation"))]
     fn spawn(self, engine: &Engine) -> Result<(), SpawnError> {
-        use palisade_engine::io::blocking::{BlockingDisk, TokioTransport};
-        use palisade_engine::io::ring::{RingDisk, RingTransport};
+        use palisade_engine_io::blocking::{BlockingDisk, TokioTransport};
+        use palisade_engine_io::ring::{RingDisk, RingTransport};
         if engine.report().is_ring {
             engine.spawn_main_as::<RingDisk, RingTransport>(self.index, self)
         } else {

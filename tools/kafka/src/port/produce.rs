@@ -11,8 +11,8 @@ use palisade_engine::{
     Sequences, ShardIndex, WallTime,
 };
 use palisade_kafka_records::{Batch, Compression, set_append_time};
-use palisade_sidecar::agent::Claim;
 use palisade_sidecar::security::{Action, Caller};
+use palisade_sidecar::types::Claim;
 
 use super::connection::only_shard;
 use super::leader_hints::LeaderHints;

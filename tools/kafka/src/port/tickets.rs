@@ -6,8 +6,8 @@ use std::collections::HashMap;
 use palisade_engine::transactions::coordinator::Joining;
 use palisade_engine::transactions::{Session, Ticket, TransactionId};
 use palisade_engine::{Partition, PartitionId};
-use palisade_sidecar::agent::{Claim, JoinedPartition};
 use palisade_sidecar::client::DataError;
+use palisade_sidecar::types::{Claim, JoinedPartition};
 
 use crate::cluster::Cluster;
 use crate::lists::in_parallel;

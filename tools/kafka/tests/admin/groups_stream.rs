@@ -6,10 +6,10 @@ use palisade_cluster::InProcess;
 use palisade_engine::{AppendOptions, OwnershipEvent, RecordBatch};
 use palisade_kafka::BrokerConfig;
 use palisade_kafka::protocol::{ErrorCode, HeartbeatRequest};
+use palisade_sidecar::NodeConfig;
 use palisade_sidecar::admin::{
     AdminAnswer, AdminChange, AdminClient, ChangeRequest, CreateQueueRequest, CreateStreamRequest,
 };
-use palisade_sidecar::agent::NodeConfig;
 use palisade_sidecar::security::Security;
 use palisade_sidecar::types::{KAFKA_GROUPS_STREAM, QueueConfig};
 use tokio::time::{sleep, timeout};

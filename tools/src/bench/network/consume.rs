@@ -24,7 +24,7 @@ use crate::bench::{check, finish, make_batch};
 use crate::outcome::{Outcome, UsageError};
 
 /// A node sends no more than this in one response.
-const READ_BYTES_MAX: u64 = palisade_sidecar::agent::READ_BYTES_MAX as u64;
+const READ_BYTES_MAX: u64 = palisade_sidecar_metadata::wire::data::READ_BYTES_MAX as u64;
 
 pub(in crate::bench) fn run(args: &ConsumeArgs, json: bool) -> anyhow::Result<Outcome> {
     let ConsumeArgs { read, cluster } = args;

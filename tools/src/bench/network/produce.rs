@@ -2,7 +2,7 @@
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use palisade_cli::bench::ProduceArgs;
-use palisade_engine::format::GROUP_HEADER_BYTES;
+use palisade_engine_format::GROUP_HEADER_BYTES;
 use palisade_raw_ring::Host;
 use palisade_raw_ring::stopwatch::Stopwatch;
 use palisade_sidecar::client::{AppendOptions, RecordBatch};

@@ -11,8 +11,7 @@ use futures_executor::block_on;
 use futures_util::{StreamExt, TryStreamExt};
 use palisade_cli::bench::SteadyArgs;
 use palisade_engine::id::Offset;
-use palisade_engine::partition::PartitionSettings;
-use palisade_engine::{Engine, Partition, Setting, ShardLimits};
+use palisade_engine::{Engine, Partition, PartitionSettings, Setting, ShardLimits};
 use palisade_raw_ring::Host;
 
 use self::live_stream::LiveStream;

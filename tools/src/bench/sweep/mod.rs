@@ -6,8 +6,7 @@ mod report;
 use std::time::Duration;
 
 use palisade_cli::bench::{AckLevel, BatchSize, Skew, SweepArgs};
-use palisade_engine::partition::PartitionSettings;
-use palisade_engine::{Durability, Partition};
+use palisade_engine::{Durability, Partition, PartitionSettings};
 use palisade_raw_ring::stopwatch::Stopwatch;
 use palisade_raw_ring::{Host, MachineTicks};
 

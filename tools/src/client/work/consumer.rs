@@ -6,7 +6,7 @@ use palisade_cli::QueueArgs;
 use palisade_sidecar::client::{
     ClientError, DataError, QueueClient, QueueRecord, Receipt, Settlement,
 };
-use palisade_sidecar::wire::hello::HelloRefusal;
+use palisade_sidecar::types::HelloRefusal;
 use tokio::time::{Instant, sleep};
 
 use crate::client::queue::connect;

@@ -13,11 +13,12 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::task::AtomicWaker;
-use palisade_engine::shard::as_other_thread;
+use palisade_engine::io::as_other_thread;
 use palisade_engine_io::clock::Clock as _;
 use palisade_engine_io::runtime::{LocalFuture, Runtime, Turn};
 use palisade_engine_io::simulated::{SimulatedClock, TaskGroup};
-use palisade_sidecar_metadata::host::{self, HostFuture, SimulatedHost};
+use palisade_sidecar_metadata::host;
+use palisade_sidecar_metadata::host::{HostFuture, SimulatedHost};
 use send_wrapper::SendWrapper;
 use tracing::Span;
 

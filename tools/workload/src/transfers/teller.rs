@@ -8,7 +8,7 @@ use palisade_engine::transactions::TransactionId;
 use palisade_sidecar::client::{
     ClientError, Decision, Transaction, TransactionCalls, TransactionClient,
 };
-use palisade_sidecar::wire::session::PartitionKey;
+use palisade_sidecar_metadata::wire::session::PartitionKey;
 use tokio::time::{sleep, timeout};
 
 use super::books::Books;

@@ -13,7 +13,7 @@ mod reports;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use palisade_engine::replica::seal::Answer;
+use palisade_engine::cluster::seal::Answer;
 use palisade_sidecar_metadata::state::{
     Adopted, Duty, ElectOwner, Epoch, LogPoint, Moved, NodeId, Partition, PartitionId, Policy,
     Reason, ReplicaFault, SetChange, StorageId, View, Won,

@@ -3,8 +3,8 @@
 use std::collections::HashSet;
 
 use palisade_engine::transactions::{Phase, TransactionStatus};
-use palisade_sidecar::agent::TRANSACTION_PARTITIONS;
 use palisade_sidecar::security::Action;
+use palisade_sidecar::types::TRANSACTION_PARTITIONS;
 
 use crate::api::{Call, Handler};
 use crate::transactions::{STATES, in_partition, producer_of, state_of, stream};

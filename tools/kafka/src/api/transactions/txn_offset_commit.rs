@@ -5,8 +5,8 @@
 
 use palisade_engine::groups::CommitOrder;
 use palisade_engine::transactions::coordinator::Joining;
-use palisade_sidecar::agent::Claim;
 use palisade_sidecar::security::Action;
+use palisade_sidecar::types::Claim;
 
 use crate::api::groups::offset_commit::{
     CommitPartition, CommitTopic, TopicResult, change, partitions_of,

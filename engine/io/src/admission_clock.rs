@@ -9,7 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use palisade_engine_format::ClockReading;
-use palisade_engine_io::clock::Clock;
+
+use crate::clock::Clock;
 
 /// A reading of the lease clocks that is at most one tick old, not counting time in which the
 /// machine was suspended.
@@ -44,7 +45,7 @@ impl AdmissionClock {
 
 #[cfg(test)]
 mod tests {
-    use palisade_engine_io::simulated::{SimulatedClock, SimulatedRuntime};
+    use crate::simulated::{SimulatedClock, SimulatedRuntime};
 
     use super::*;
 
