@@ -493,7 +493,11 @@ impl DataClient {
     }
 
     /// Returns the uuid of a stream, and looks it up if necessary.
-    pub(crate) async fn known_stream_id(&self, stream: &str) -> Result<u128, ClientError> {
+    ///
+    /// # Errors
+    ///
+    /// As for [`owners`](Self::owners).
+    pub async fn known_stream_id(&self, stream: &str) -> Result<u128, ClientError> {
         match self.stream_id(stream) {
             Some(id) => Ok(id),
             None => Ok(self.owners(stream).await?.stream),
@@ -716,9 +720,11 @@ impl ReadOutcome {
         formats: &[BatchFormat],
         payload: Bytes,
     ) -> Result<ReadOutcome, WireError> {
+        let batches = ReceivedBatch::cut_encoded(&answer.batches, formats, payload)?;
+        let left_out = answer.batches.get(batches.len());
         Ok(ReadOutcome {
-            batches: ReceivedBatch::cut_encoded(&answer.batches, formats, payload)?,
-            next_offset: answer.next_offset,
+            batches,
+            next_offset: left_out.map_or(answer.next_offset, |head| head.base_offset),
             watermarks: answer.watermarks,
             metadata_age: Duration::from_millis(answer.metadata_age_ms),
         })

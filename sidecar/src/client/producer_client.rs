@@ -111,6 +111,13 @@ impl ProducerClient {
         ProducerClient { is_new: true, ..self }
     }
 
+    /// Makes a [named](Self::named) producer continue behind `stored_batches` that the log already
+    /// has from its epoch, so that the caller need not send them again.
+    #[must_use]
+    pub fn starting_at(self, stored_batches: u64) -> ProducerClient {
+        ProducerClient { next: Producer { sequence: stored_batches, ..self.next }, ..self }
+    }
+
     /// Appends one batch and waits until it is acknowledged. The batch is retried until the
     /// client's deadline, and is stored at most once.
     ///

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use palisade_engine::Compression;
+use palisade_engine::compaction::TOMBSTONE_HEADER;
 
 use super::{CredentialArgs, parse_address, parse_duration};
 use crate::Start;
@@ -48,8 +49,9 @@ pub struct ProduceArgs {
     #[arg(long, value_name = "N", conflicts_with = "partition",
         value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub partitions: Option<u32>,
-    /// Append idempotently under this producer ID. If the same input is sent again with the same ID
-    /// and --batch, it is stored only once. For different input, use another ID or a higher EPOCH.
+    /// Append idempotently under this producer ID. If the same input is sent again with the same
+    /// flags, it is compared with the stream and stored only once. Different input is refused; give
+    /// it a higher EPOCH.
     #[arg(long, value_name = "ID[:EPOCH]")]
     pub producer: Option<ProducerName>,
     /// Declare that this producer ID and epoch have never been used. This is required if a
@@ -76,7 +78,7 @@ pub struct ProduceArgs {
     /// How long a batch waits for more input before it is sent. With --producer it waits until it
     /// is full, so that the same input gives the same batches.
     #[arg(long, default_value = "2ms", value_name = "TIME",
-        value_parser = palisade_process::quantities::parse_seconds)]
+        value_parser = parse_duration)]
     pub linger: Duration,
     /// Split each record at the first SEPARATOR into a key and a value, and send it to the
     /// partition that its key hashes to. A record without the separator has no key.
@@ -94,7 +96,7 @@ pub struct ProduceArgs {
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_header)]
     pub header: Vec<(String, String)>,
     /// Hold the records back for this long. Only a queue accepts this.
-    #[arg(long, value_name = "TIME", value_parser = palisade_process::quantities::parse_seconds)]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub delay: Option<Duration>,
     /// Compress each batch.
     #[arg(long, value_enum, default_value = "none")]
@@ -140,6 +142,10 @@ pub struct ConsumeArgs {
 
 fn parse_header(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
+        Some((TOMBSTONE_HEADER, _)) => Err(format!(
+            "{TOMBSTONE_HEADER} makes a record a tombstone whatever its value; to delete keys, \
+             pass --tombstones"
+        )),
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
         _ => Err("expected NAME=VALUE, such as `source=web`".to_owned()),
     }
@@ -203,6 +209,12 @@ impl std::str::FromStr for ProducerName {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn tombstone_header_is_refused() {
+        assert!(parse_header("palisade-tombstone=no").unwrap_err().contains("--tombstones"));
+        assert!(parse_header("tombstone=no").is_ok());
+    }
 
     #[test]
     fn producer_epoch_is_optional() {

@@ -1,13 +1,13 @@
-//! Splits the input of `palisade produce` into batches, and passes each to a partition's writer.
+//! Splits the input of `palisade produce` into batches, and chooses the partition of each.
 //!
 //! A batch is sent when it is full, or when the input pauses for longer than the linger.
 
-use std::io::{self, BufReader, Read};
+use std::io::{self, BufRead, BufReader, Read};
 use std::sync::OnceLock;
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, bail};
 use palisade_cli::{Partitioner, ProduceArgs};
 use palisade_engine::compaction::TOMBSTONE_HEADER;
 use palisade_engine::io::SystemClock;
@@ -19,6 +19,8 @@ use tokio::sync::mpsc::Sender;
 
 use super::framing::Framing;
 use super::partitioner::partition_of;
+use crate::lines::is_utf16;
+use crate::outcome::Refusal;
 
 /// A batch is sent once it reaches this size, even if it has fewer than `--batch` records.
 const BATCH_BYTES_TARGET: usize = 256 << 10;
@@ -31,8 +33,22 @@ const INPUT_BYTES: usize = 256 << 10;
 /// Spreadsheets start a UTF-8 file with this mark. Concatenated files have it on later lines too.
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
-/// The queue that feeds one writer.
-pub(super) type BatchQueue = Sender<RecordBatch>;
+/// Where the batches go.
+pub(super) struct Destination {
+    pub(super) partitions: Vec<u32>,
+    /// The partitions that are added while the input is read.
+    pub(super) grown: Receiver<u32>,
+    /// Takes each batch with its partition.
+    pub(super) queue: Sender<(u32, RecordBatch)>,
+}
+
+/// The blank lines since the last record.
+#[derive(Default)]
+struct BlankLines {
+    empty: u64,
+    /// Those of a file from Windows, which keep their carriage return.
+    with_return: u64,
+}
 
 /// The rules for turning the input into batches.
 pub(super) struct Batcher {
@@ -63,57 +79,104 @@ impl Batcher {
         }
     }
 
-    /// Reads standard input to its end, or until a writer has failed. `opened` has the queues of
-    /// the writers, ordered by partition.
-    pub(super) fn read_batches(&self, opened: Receiver<BatchQueue>) -> anyhow::Result<()> {
+    /// Reads standard input to its end, or until nobody takes the batches. `needs_keys` finds out
+    /// whether the stream refuses records without a key.
+    pub(super) fn read_batches(
+        &self,
+        destination: Destination,
+        needs_keys: impl Fn() -> anyhow::Result<bool>,
+    ) -> anyhow::Result<()> {
         let mut input =
-            BufReader::with_capacity(INPUT_BYTES, Input(OpenBatches::new(self, opened)));
-        let headers = self.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
-        let headers = headers.collect::<Vec<_>>();
-        let mut line = Vec::new();
-        let tombstone_headers = [&headers[..], &[(TOMBSTONE_HEADER, &[][..])]].concat();
-        // A file may end with blank lines, which a compacted stream would refuse for lack of a key.
-        let mut blank_lines = Vec::new();
-        let mut read_all = || {
-            for number in 1u64.. {
-                if !self.framing.read(&mut input, &mut line).context("reading standard input")? {
-                    break;
-                }
-                if number == 1 && self.has_utf16_key(&line) {
-                    eprintln!(
-                        "palisade: the input starts with a UTF-16 byte order mark, so equal keys \
-                         may not match; convert it with `iconv -f UTF-16 -t UTF-8`"
-                    );
-                }
-                if self.has_text_keys() && matches!(line[..], [] | [b'\r']) {
-                    blank_lines.push(line.clone());
-                    continue;
-                }
-                let batches = &mut input.get_mut().0;
-                let first = number - blank_lines.len() as u64;
-                let held = std::mem::take(&mut blank_lines);
-                for (number, line) in (first..).zip(held.iter().chain([&line])) {
-                    let record = self.record_of(line, &headers);
-                    if record.key().is_none() {
-                        self.first_without_key.get_or_init(|| number);
-                    }
-                    let pushed = if self.is_tombstone(&record) {
-                        batches.push(&record.with_headers(&tombstone_headers))
-                    } else {
-                        batches.push(&record)
-                    };
-                    pushed.with_context(|| format!("record {number} of standard input"))?;
-                }
-                if batches.has_failed {
-                    break;
-                }
-            }
-            anyhow::Ok(())
-        };
-        let outcome = read_all();
+            BufReader::with_capacity(INPUT_BYTES, Input(OpenBatches::new(self, destination)));
+        let outcome = self.read_records(&mut input, needs_keys);
         // The records before an error are complete, so send them.
         input.get_mut().0.send_all();
         outcome
+    }
+
+    fn read_records(
+        &self,
+        input: &mut BufReader<Input<'_>>,
+        needs_keys: impl Fn() -> anyhow::Result<bool>,
+    ) -> anyhow::Result<()> {
+        let headers = self.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
+        let headers = headers.collect::<Vec<_>>();
+        let tombstone_headers = [&headers[..], &[(TOMBSTONE_HEADER, &[][..])]].concat();
+        let push = |batches: &mut OpenBatches<'_>, number: u64, line: &[u8]| {
+            let record = self.record_of(line, &headers);
+            if record.key().is_none() {
+                self.first_without_key.get_or_init(|| number);
+            }
+            let is_tombstone = self.is_tombstone(&record);
+            let record =
+                if is_tombstone { record.with_headers(&tombstone_headers) } else { record };
+            batches.push(&record).with_context(|| format!("record {number} of standard input"))
+        };
+        // Blank lines between keyed ones are records, unless the stream would refuse them.
+        let mut answer = None;
+        let mut skips_blanks = || match answer {
+            Some(known) => Ok(known),
+            None => needs_keys().inspect(|needs_keys| answer = Some(*needs_keys)),
+        };
+        let mut blanks = BlankLines::default();
+        let mut line = Vec::new();
+        for number in 1u64.. {
+            if !self.framing.read(input, &mut line).context("reading standard input")? {
+                break;
+            }
+            self.check_line(input, number, &line)?;
+            if self.has_text_keys() {
+                match line[..] {
+                    [] => blanks.empty += 1,
+                    [b'\r'] => blanks.with_return += 1,
+                    _ => {}
+                }
+                if matches!(line[..], [] | [b'\r'])
+                    || line.trim_ascii_start().is_empty() && skips_blanks()?
+                {
+                    continue;
+                }
+            }
+            let batches = &mut input.get_mut().0;
+            let BlankLines { empty, with_return } = std::mem::take(&mut blanks);
+            let count = empty + with_return;
+            if count > 0 && !skips_blanks()? {
+                for index in 0..count {
+                    let blank: &[u8] = if index < empty { b"" } else { b"\r" };
+                    push(batches, number - count + index, blank)?;
+                }
+            }
+            push(batches, number, &line)?;
+            if batches.has_failed {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Refuses text whose line ends or keys would be misread.
+    fn check_line(&self, input: &mut impl BufRead, number: u64, line: &[u8]) -> anyhow::Result<()> {
+        // Without keys, a later line is binary data rather than the start of another file.
+        let is_text = self.has_text_keys() || (self.framing == Framing::Lines && number == 1);
+        if is_text && is_utf16(line) {
+            bail!(Refusal(format!(
+                "line {number} of standard input is UTF-16, by its byte order mark or its zero \
+                 bytes; convert the input with `iconv -f UTF-16 -t UTF-8`, or send binary records \
+                 with --framed"
+            )));
+        }
+        if number == 1
+            && self.has_text_keys()
+            && line.split(|byte| *byte == b'\r').skip(1).any(|rest| self.split(rest).is_some())
+            && input.fill_buf().context("reading standard input")?.is_empty()
+        {
+            bail!(Refusal(
+                "the lines of standard input end with a carriage return alone; convert them with \
+                 `tr '\\r' '\\n'`, or send one such record with --framed"
+                    .to_owned()
+            ));
+        }
+        Ok(())
     }
 
     fn is_tombstone(&self, record: &Record<'_>) -> bool {
@@ -121,10 +184,6 @@ impl Batcher {
         let is_empty = record.value().is_empty()
             || (self.framing == Framing::Lines && record.value() == b"\r");
         self.has_tombstones && record.key().is_some() && is_empty
-    }
-
-    fn has_utf16_key(&self, line: &[u8]) -> bool {
-        self.has_text_keys() && matches!(line, [0xff, 0xfe, ..] | [0xfe, 0xff, ..])
     }
 
     fn has_text_keys(&self) -> bool {
@@ -136,44 +195,47 @@ impl Batcher {
         self.first_without_key.get().copied()
     }
 
+    /// Splits a line into its key and its value, if it has the separator.
+    fn split<'a>(&self, line: &'a [u8]) -> Option<(&'a [u8], &'a [u8])> {
+        let separator = self.key_separator.as_ref()?;
+        let at = line.windows(separator.len()).position(|window| window == separator)?;
+        Some((&line[..at], &line[at + separator.len()..]))
+    }
+
     fn record_of<'a>(&self, line: &'a [u8], headers: &'a [(&'a str, &'a [u8])]) -> Record<'a> {
-        let separated = self.key_separator.as_ref().and_then(|separator| {
-            let text =
-                line.strip_prefix(BYTE_ORDER_MARK).filter(|_| self.framing == Framing::Lines);
-            let line = text.unwrap_or(line);
-            let at = line.windows(separator.len()).position(|window| window == separator)?;
-            Some(Record::new(&line[at + separator.len()..]).with_key(&line[..at]))
-        });
+        let text = line.strip_prefix(BYTE_ORDER_MARK).filter(|_| self.framing == Framing::Lines);
+        let separated =
+            self.split(text.unwrap_or(line)).map(|(key, value)| Record::new(value).with_key(key));
         let is_plain = self.key_separator.is_none() && headers.is_empty();
         let timestamp = if is_plain { WallTime::UNKNOWN } else { SystemClock.wall() };
         separated.unwrap_or(Record::new(line)).with_headers(headers).with_timestamp(timestamp)
     }
 }
 
-/// The batch that is being filled for each writer.
+/// The batch that is being filled for each partition.
 struct OpenBatches<'a> {
     rules: &'a Batcher,
-    opened: Receiver<BatchQueue>,
-    writers: Vec<(BatchQueue, RecordBatchBuilder)>,
-    /// The writer that gets the records without a key.
+    destination: Destination,
+    /// Has one entry for each of the destination's partitions, most of which may never be used.
+    open: Vec<Option<Box<RecordBatchBuilder>>>,
+    /// The index of the partition that gets the records without a key.
     turn: usize,
     open_bytes: usize,
     /// The age of the oldest record that has not been sent.
     oldest: Stopwatch,
-    /// Whether a writer has failed. It reports its own error.
+    /// Whether the batches are no longer taken. The receiver reports its own error.
     has_failed: bool,
 }
 
 impl<'a> OpenBatches<'a> {
-    fn new(rules: &'a Batcher, opened: Receiver<BatchQueue>) -> OpenBatches<'a> {
-        let writers: Vec<_> =
-            opened.try_iter().map(|queue| (queue, RecordBatch::builder(0))).collect();
+    fn new(rules: &'a Batcher, destination: Destination) -> OpenBatches<'a> {
+        let open: Vec<_> = destination.partitions.iter().map(|_| None).collect();
         // Start at a random partition, so that many short runs do not all go to the first one.
-        let turn = if rules.linger.is_some() { fastrand::usize(..writers.len()) } else { 0 };
+        let turn = if rules.linger.is_some() { fastrand::usize(..open.len()) } else { 0 };
         OpenBatches {
             rules,
-            opened,
-            writers,
+            destination,
+            open,
             turn,
             open_bytes: 0,
             oldest: Stopwatch::start(),
@@ -182,7 +244,7 @@ impl<'a> OpenBatches<'a> {
     }
 
     fn push(&mut self, record: &Record<'_>) -> anyhow::Result<()> {
-        let partitions = u32::try_from(self.writers.len())?;
+        let partitions = u32::try_from(self.open.len())?;
         let hashed = record.key().map(|key| partition_of(self.rules.partitioner, key, partitions));
         let choose = |turn| hashed.map_or(turn, |index| index as usize);
         let mut index = choose(self.turn);
@@ -193,9 +255,10 @@ impl<'a> OpenBatches<'a> {
             self.send(index);
             self.try_push(index, record)?;
         }
-        let batch = &self.writers[index].1;
-        if batch.records() >= self.rules.records_max || batch.payload_bytes() >= BATCH_BYTES_TARGET
-        {
+        let is_full = self.open[index].as_ref().is_some_and(|batch| {
+            batch.records() >= self.rules.records_max || batch.payload_bytes() >= BATCH_BYTES_TARGET
+        });
+        if is_full {
             self.send(index);
         } else if self.open_bytes >= OPEN_BYTES_MAX {
             self.send_all();
@@ -204,7 +267,7 @@ impl<'a> OpenBatches<'a> {
     }
 
     fn try_push(&mut self, index: usize, record: &Record<'_>) -> anyhow::Result<()> {
-        let batch = &mut self.writers[index].1;
+        let batch = self.open[index].get_or_insert_with(|| Box::new(RecordBatch::builder(0)));
         let before = batch.payload_bytes();
         batch.push_record(record)?;
         if self.open_bytes == 0 {
@@ -215,24 +278,22 @@ impl<'a> OpenBatches<'a> {
     }
 
     fn send(&mut self, index: usize) {
-        let (queue, open) = &mut self.writers[index];
-        if open.records() == 0 {
-            return;
-        }
+        let Some(open) = self.open[index].take().filter(|open| open.records() > 0) else { return };
         self.open_bytes -= open.payload_bytes();
-        let batch = std::mem::replace(open, RecordBatch::builder(0)).finish();
-        let batch =
-            batch.compressed(self.rules.compression).expect("the flag names a codec of this build");
-        self.has_failed = self.has_failed || queue.blocking_send(batch).is_err();
+        let batch = open.finish().compressed(self.rules.compression);
+        let batch = batch.expect("the flag names a codec of this build");
+        let Destination { partitions, grown, queue } = &mut self.destination;
+        self.has_failed =
+            self.has_failed || queue.blocking_send((partitions[index], batch)).is_err();
         if index == self.turn {
-            self.writers
-                .extend(self.opened.try_iter().map(|queue| (queue, RecordBatch::builder(0))));
-            self.turn = (self.turn + 1) % self.writers.len();
+            partitions.extend(grown.try_iter());
+            self.open.resize_with(partitions.len(), || None);
+            self.turn = (self.turn + 1) % self.open.len();
         }
     }
 
     fn send_all(&mut self) {
-        (0..self.writers.len()).for_each(|index| self.send(index));
+        (0..self.open.len()).for_each(|index| self.send(index));
     }
 }
 

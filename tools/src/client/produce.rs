@@ -1,53 +1,46 @@
 //! `palisade produce`: appends standard input to a stream. A batch is acknowledged when it is
 //! committed.
 //!
-//! Each partition has a writer task that keeps several batches in flight. Sequence numbers keep
-//! them in order, and make retries idempotent.
+//! A thread splits the input into batches, and [`feed`] passes each to its partition's writer.
+
+mod fingerprint;
+mod probe;
+mod resend;
+mod totals;
+mod writers;
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::Poll;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
-use futures_util::stream::{self, StreamExt};
-use palisade_cli::{ProduceArgs, ProducerName};
+use palisade_cli::ProduceArgs;
 use palisade_process::quantities::counted;
-use palisade_sidecar::client::{
-    Appended, ClientError, DataClient, DataError, ProducerClient, RecordBatch,
-};
-use tokio::sync::mpsc::{Receiver, Sender, channel};
-use tokio::sync::{oneshot, watch};
-use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use palisade_sidecar::client::{DataClient, RecordBatch};
+use serde::Serialize;
+use tokio::runtime::Handle;
+use tokio::sync::mpsc::{Receiver, channel};
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
 
+use self::probe::Probe;
+use self::resend::Resend;
+use self::totals::{Failure, Sent, Totals};
+use self::writers::Writers;
 use super::GROWTH_PAUSE;
-use super::batcher::{BatchQueue, Batcher};
+use super::batcher::{Batcher, Destination};
 use super::shared_transaction::SharedTransaction;
 use crate::outcome::{Outcome, Refusal};
 use crate::signals::StopSignals;
 
-/// The maximum number of batches queued for one writer, in addition to those in flight.
-const BATCHES_WAITING_MAX: usize = 4;
+/// The maximum number of batches that wait for their writers.
+const BATCHES_WAITING_MAX: usize = 8;
 
 /// How long to wait when checking whether an owner is up after a batch got no response.
 const OWNER_ANSWERS_WITHIN: Duration = Duration::from_millis(500);
 
-/// The totals of one partition.
-#[derive(Clone, Copy, Debug, Default)]
-struct Sent {
-    partition: u32,
-    records: u64,
-    /// Records that an earlier attempt by the same producer had already appended.
-    repeated: u64,
-    next_offset: Option<u64>,
-    /// The last batch got no response.
-    is_unanswered: bool,
-}
-
-/// The totals of one writer. They are shared so that they survive if the task fails or is aborted.
-type Counts = Arc<Mutex<Sent>>;
+/// Batches in the order of the input, each with its partition.
+type Batches = Receiver<(u32, RecordBatch)>;
 
 pub(crate) async fn run(args: &ProduceArgs, json: bool) -> anyhow::Result<Outcome> {
     let client = super::connect(&args.client, &args.stream).await?;
@@ -55,52 +48,127 @@ pub(crate) async fn run(args: &ProduceArgs, json: bool) -> anyhow::Result<Outcom
     if used.is_empty() {
         bail!(Refusal(format!("no partition of {} is currently available", args.stream)));
     }
+    let totals = Arc::new(Totals::default());
     let interrupted = StopSignals::listen()?.first();
     let transaction = SharedTransaction::begin(&client, args).await?;
-    let (mut writers, queues) = Writers::new(&client, args, transaction.clone());
-    for partition in &used {
-        // Records below this offset were in the log before this command started.
-        let begins_at = match args.producer {
-            Some(ProducerName { run, .. }) => {
-                let watermarks = client.watermarks(&args.stream, *partition).await;
-                (run, watermarks.map_err(super::classify)?.log_end)
-            }
-            None => (0, 0),
-        };
-        writers.open(*partition, begins_at);
-    }
-    let (found, grown) = channel(1);
-    // A key keeps its order only within one partition, and a named producer can resend its input
-    // only if each batch goes to the same partition as before.
-    let is_bound = args.key.is_some() || args.key_separator.is_some() || args.producer.is_some();
-    if !is_bound && args.partition.is_none() && args.partitions.is_none() {
-        tokio::spawn(follow_growth(client.clone(), args.stream.clone(), used, found));
-    }
+    let mut writers = Writers::new(client.clone(), args, transaction.clone(), totals.clone());
     let batcher = Arc::new(Batcher::new(args));
-    let reader = batcher.clone();
-    let reading = tokio::task::spawn_blocking(move || reader.read_batches(queues));
-    let failure = writers.finish(interrupted, grown).await?;
-    let sent: Vec<Sent> = writers.counts.iter().map(|sent| *lock(sent)).collect();
+    let (mut batches, reading) = start_reading(&client, args, batcher.clone(), used.clone());
+    let writing = async {
+        let fed = tokio::select! {
+            biased;
+            () = totals.stopped() => Ok(()),
+            fed = feed(&client, args, &used, &mut batches, &mut writers, &totals) => fed,
+        };
+        writers.finish().await.and(fed)
+    };
+    let interrupting = async {
+        _ = interrupted.await;
+        totals.interrupt();
+        std::future::pending().await
+    };
+    let written = tokio::select! {
+        written = writing => written,
+        never = interrupting => never,
+    };
+    // Standard input may never end, so wait for its thread only if the thread has ended.
+    let read = if batches.is_closed() {
+        reading.await.context("the task that reads standard input failed")?
+    } else {
+        Ok(())
+    };
+    if let Err(error) = written {
+        // Input that ends at an error only looks like other input.
+        return read.and(Err(error));
+    }
+    let sent = totals.sent(&used);
+    let failure = totals.failure();
     if let Some(transaction) = transaction {
-        writers.close().await;
         let written = match failure {
-            None => reading.await.context("the task that reads standard input failed")?,
+            None => read,
             Some(Failure { error: Some(error), .. }) => Err(super::classify(error)),
             Some(Failure { error: None, .. }) => Err(anyhow!("interrupted")),
         };
         return transaction.end(written, json, || report(args, &sent, json, "done", None)).await;
     }
-    let Some(failure) = failure else {
-        if let Err(error) = reading.await.context("the task that reads standard input failed")? {
+    match (failure, read) {
+        (Some(failure), _) => report_failure(&client, args, &batcher, &sent, failure, json).await,
+        (None, Err(error)) if error.is::<Refusal>() && !is_any_sent(&sent) => Err(error),
+        (None, Err(error)) => {
             report(args, &sent, json, "failed", Some(&format!("{error:#}")));
-            return Ok(Outcome::Failed);
+            Ok(Outcome::Failed)
         }
-        report(args, &sent, json, "done", None);
-        return Ok(Outcome::Done);
-    };
-    // Standard input may never end, so do not wait for the reader thread.
-    let is_any_sent = sent.iter().any(|sent| sent.records + sent.repeated > 0);
-    let Failure { error, is_outcome_unknown } = failure;
+        (None, Ok(())) => {
+            report(args, &sent, json, "done", None);
+            Ok(Outcome::Done)
+        }
+    }
+}
+
+/// Starts the thread that splits standard input into batches for the partitions `used`.
+fn start_reading(
+    client: &DataClient,
+    args: &ProduceArgs,
+    batcher: Arc<Batcher>,
+    used: Vec<u32>,
+) -> (Batches, JoinHandle<anyhow::Result<()>>) {
+    let (found, grown) = std::sync::mpsc::channel();
+    // A key keeps its order only within one partition, and a named producer can resend its input
+    // only if each batch goes to the same partition as before.
+    let is_bound = args.key.is_some() || args.key_separator.is_some() || args.producer.is_some();
+    if !is_bound && args.partition.is_none() && args.partitions.is_none() {
+        tokio::spawn(follow_growth(client.clone(), args.stream.clone(), used.clone(), found));
+    }
+    let probe = Probe::new(client, args, used[0]);
+    let needs_keys =
+        move || Handle::current().block_on(probe.needs_keys()).map_err(super::classify);
+    let (queue, batches) = channel(BATCHES_WAITING_MAX);
+    let destination = Destination { partitions: used, grown, queue };
+    (batches, tokio::task::spawn_blocking(move || batcher.read_batches(destination, needs_keys)))
+}
+
+/// Passes the batches to the writers, except those that an earlier run has stored.
+async fn feed(
+    client: &DataClient,
+    args: &ProduceArgs,
+    used: &[u32],
+    batches: &mut Batches,
+    writers: &mut Writers<'_>,
+    totals: &Totals,
+) -> anyhow::Result<()> {
+    let mut held = Vec::new().into_iter();
+    if let Some(name) = args.producer {
+        let resumed = Resend { client, args, name }.skip_repeated(used, batches).await?;
+        for (partition, repeated) in resumed.repeated {
+            writers.resume(partition, repeated.batches);
+            totals.update(partition, |sent| sent.repeated = repeated.records);
+        }
+        held = resumed.new.into_iter();
+    }
+    loop {
+        let next = match held.next() {
+            None => batches.recv().await,
+            held => held,
+        };
+        let Some((partition, batch)) = next else { return Ok(()) };
+        if writers.send(partition, batch).await?.is_break() {
+            return Ok(());
+        }
+    }
+}
+
+fn is_any_sent(sent: &[Sent]) -> bool {
+    sent.iter().any(|sent| sent.records + sent.repeated > 0)
+}
+
+async fn report_failure(
+    client: &DataClient,
+    args: &ProduceArgs,
+    batcher: &Batcher,
+    sent: &[Sent],
+    Failure { error, is_outcome_unknown }: Failure,
+    json: bool,
+) -> anyhow::Result<Outcome> {
     if let Some(number) =
         batcher.first_without_key().filter(|_| error.as_ref().is_some_and(super::is_missing_key))
     {
@@ -108,135 +176,36 @@ pub(crate) async fn run(args: &ProduceArgs, json: bool) -> anyhow::Result<Outcom
     }
     let why = match &error {
         None => "interrupted".to_owned(),
-        Some(error) => match waiting_owner(&client, &args.stream, &sent).await {
+        Some(error) => match waiting_owner(client, &args.stream, sent).await {
             Some(waiting) => waiting,
             None => super::classify(error.clone()).to_string(),
         },
     };
     let (outcome, word) = match (is_outcome_unknown, error) {
         (true, _) => (Outcome::Unknown, "unknown"),
-        (false, Some(error)) if !is_any_sent => return Err(super::classify(error)),
+        (false, Some(error)) if !is_any_sent(sent) => return Err(super::classify(error)),
         (false, _) => (Outcome::Failed, "failed"),
     };
-    report(args, &sent, json, word, Some(&why));
+    report(args, sent, json, word, Some(&why));
     Ok(outcome)
 }
 
-/// The reason why some of the input was not appended.
-struct Failure {
-    /// The first error, or `None` if a signal interrupted the command.
-    error: Option<ClientError>,
-    /// At least one batch has an unknown outcome.
-    is_outcome_unknown: bool,
-}
-
 /// Sends the index of each partition that gets an owner and is not in `used` yet.
-async fn follow_growth(client: DataClient, stream: String, used: Vec<u32>, found: Sender<u32>) {
+async fn follow_growth(
+    client: DataClient,
+    stream: String,
+    used: Vec<u32>,
+    found: std::sync::mpsc::Sender<u32>,
+) {
     let mut used: BTreeSet<u32> = used.into_iter().collect();
     loop {
         sleep(GROWTH_PAUSE).await;
         // The writers report the error if the cluster stays unreachable.
         let Ok(known) = client.owners(&stream).await else { continue };
         for owner in known.owners.iter().filter(|owner| used.insert(owner.index)) {
-            if found.send(owner.index).await.is_err() {
+            if found.send(owner.index).is_err() {
                 return;
             }
-        }
-    }
-}
-
-/// The writer tasks of all partitions in use.
-struct Writers<'a> {
-    client: &'a DataClient,
-    args: &'a ProduceArgs,
-    transaction: Option<SharedTransaction>,
-    tasks: JoinSet<Result<(), ClientError>>,
-    counts: Vec<Counts>,
-    /// Passes the queue of each new writer to the input thread. There is at most one per partition.
-    opened: std::sync::mpsc::Sender<BatchQueue>,
-    stop: watch::Sender<bool>,
-}
-
-impl<'a> Writers<'a> {
-    fn new(
-        client: &'a DataClient,
-        args: &'a ProduceArgs,
-        transaction: Option<SharedTransaction>,
-    ) -> (Writers<'a>, std::sync::mpsc::Receiver<BatchQueue>) {
-        let (opened, queues) = std::sync::mpsc::channel();
-        let tasks = JoinSet::new();
-        let counts = Vec::new();
-        let stop = watch::channel(false).0;
-        (Writers { client, args, transaction, tasks, counts, opened, stop }, queues)
-    }
-
-    /// Starts the writer of a partition, unless the input has ended.
-    fn open(&mut self, partition: u32, begins_at: (u32, u64)) {
-        let (queue, batches) = channel(BATCHES_WAITING_MAX);
-        if self.opened.send(queue).is_err() {
-            return;
-        }
-        let sink = match &self.transaction {
-            Some(shared) => Sink::Transaction(shared.clone(), self.args.stream.clone(), partition),
-            None => Sink::Plain(producer_for(self.client, self.args, partition)),
-        };
-        let sent: Counts = Arc::new(Mutex::new(Sent { partition, ..Sent::default() }));
-        self.tasks.spawn(send_all(sink, begins_at, sent.clone(), batches, self.stop.subscribe()));
-        self.counts.push(sent);
-    }
-
-    /// Ends the writers that are still running, which releases the transaction.
-    async fn close(mut self) {
-        self.tasks.shutdown().await;
-    }
-
-    /// Waits for all writers, and starts one for each partition that arrives on `grown`. After the
-    /// first error or a signal, each writer has until the deadline to finish its batches in flight.
-    async fn finish(
-        &mut self,
-        mut interrupted: oneshot::Receiver<()>,
-        mut grown: Receiver<u32>,
-    ) -> anyhow::Result<Option<Failure>> {
-        let timeout_after = self.args.client.deadline;
-        let mut failure: Option<Failure> = None;
-        let mut until = None;
-        loop {
-            let next = match until {
-                None => tokio::select! {
-                    next = self.tasks.join_next() => next,
-                    Some(partition) = grown.recv() => {
-                        self.open(partition, (0, 0));
-                        continue;
-                    }
-                    _ = &mut interrupted => {
-                        self.stop.send_replace(true);
-                        until = Some(Instant::now() + timeout_after);
-                        failure = Some(Failure { error: None, is_outcome_unknown: false });
-                        continue;
-                    }
-                },
-                Some(until) => match timeout_at(until, self.tasks.join_next()).await {
-                    Ok(next) => next,
-                    Err(_elapsed) => {
-                        // Abandon the batches that are still in flight.
-                        self.tasks.abort_all();
-                        return Ok(
-                            failure.map(|failure| Failure { is_outcome_unknown: true, ..failure })
-                        );
-                    }
-                },
-            };
-            let Some(writer) = next else { return Ok(failure) };
-            let Err(error) = writer.context("a writer task failed")? else { continue };
-            let is_unknown = matches!(
-                error,
-                ClientError::Unknown { .. } | ClientError::Data(DataError::Unknown)
-            );
-            self.stop.send_replace(true);
-            until.get_or_insert(Instant::now() + timeout_after);
-            let failure = failure.get_or_insert(Failure { error: None, is_outcome_unknown: false });
-            failure.error.get_or_insert(error);
-            failure.is_outcome_unknown |= is_unknown;
         }
     }
 }
@@ -257,100 +226,25 @@ async fn waiting_owner(client: &DataClient, stream: &str, sent: &[Sent]) -> Opti
     })
 }
 
-fn lock(sent: &Counts) -> MutexGuard<'_, Sent> {
-    // The totals are consistent after every update, so a poisoned lock is safe to use.
-    sent.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-fn producer_for(client: &DataClient, args: &ProduceArgs, partition: u32) -> ProducerClient {
-    match args.producer {
-        Some(ProducerName { id, run }) => {
-            let named = ProducerClient::named(client.clone(), &args.stream, partition, id, run);
-            if args.first { named.never_sent() } else { named }
-        }
-        None => ProducerClient::new(client.clone(), &args.stream, partition),
-    }
-}
-
-/// Where a writer sends its batches.
-enum Sink {
-    Plain(ProducerClient),
-    /// With the stream and the partition.
-    Transaction(SharedTransaction, String, u32),
-}
-
-/// Appends batches in order, retrying each until it is acknowledged or fails permanently.
-async fn send_all(
-    sink: Sink,
-    (run, begins_at): (u32, u64),
-    sent: Counts,
-    mut batches: Receiver<RecordBatch>,
-    mut is_stopped: watch::Receiver<bool>,
-) -> Result<(), ClientError> {
-    let has_differed = AtomicBool::new(false);
-    let batches = stream::poll_fn(|context| {
-        if has_differed.load(Ordering::Relaxed) {
-            Poll::Ready(None)
-        } else {
-            batches.poll_recv(context)
-        }
-    });
-    let stopped = async move { drop(is_stopped.wait_for(|is_stopped| *is_stopped).await) };
-    let batches = batches.take_until(stopped).map(|batch| {
-        let records = u64::from(batch.records());
-        (batch, records)
-    });
-    let count = |records, answer| {
-        let mut sent = lock(&sent);
-        match answer {
-            // This is the stored response to the batch that an earlier invocation sent with this
-            // sequence number.
-            Ok(Appended { base_offset, records: first, .. }) if base_offset < begins_at => {
-                if u64::from(first) == records {
-                    sent.repeated += records
-                } else {
-                    has_differed.store(true, Ordering::Relaxed)
-                }
-            }
-            Ok(Appended { base_offset, .. }) => {
-                sent.records += records;
-                sent.next_offset = sent.next_offset.max(Some(base_offset + records));
-            }
-            // The batch is a duplicate, and too old for the partition to remember its offset.
-            Err(ClientError::Data(DataError::AlreadyAppended { .. })) => sent.repeated += records,
-            Err(error) => sent.is_unanswered = matches!(error, ClientError::Unknown { .. }),
-        }
-    };
-    match sink {
-        Sink::Plain(mut producer) => {
-            producer.append_all(batches, Default::default(), count).await?
-        }
-        Sink::Transaction(shared, stream, partition) => {
-            shared.get().append_all(&stream, partition, batches, count).await?;
-        }
-    }
-    if has_differed.into_inner() { Err(ClientError::RunOver { run }) } else { Ok(()) }
+/// The output of `--json`.
+#[derive(Serialize)]
+struct Report<'a> {
+    outcome: &'a str,
+    stream: &'a str,
+    records: u64,
+    repeated: u64,
+    partitions: &'a [Sent],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<&'a str>,
 }
 
 fn report(args: &ProduceArgs, sent: &[Sent], json: bool, outcome: &str, error: Option<&str>) {
     let records: u64 = sent.iter().map(|sent| sent.records).sum();
     let repeated: u64 = sent.iter().map(|sent| sent.repeated).sum();
     if json {
-        let partition = |sent: &Sent| {
-            serde_json::json!({
-                "partition": sent.partition, "records": sent.records,
-                "next_offset": sent.next_offset,
-            })
-        };
-        let mut line = serde_json::json!({
-            "outcome": outcome,
-            "stream": args.stream, "records": records, "repeated": repeated,
-            "partitions": sent.iter().map(partition).collect::<Vec<_>>(),
-        });
-        if let Some(error) = error {
-            line["error"] = error.into();
-        }
-        println!("{line}");
+        let stream = &args.stream;
+        let report = Report { outcome, stream, records, repeated, partitions: sent, error };
+        println!("{}", serde_json::to_string(&report).expect("it has only numbers and text"));
         return;
     }
     eprintln!("{}: {} acknowledged", args.stream, counted(records, "record"));

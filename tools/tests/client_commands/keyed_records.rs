@@ -134,8 +134,43 @@ fn byte_order_mark_is_no_part_of_a_key() {
     let records = consumed(&cluster, "s");
     let places: Vec<_> = records.iter().map(|it| (&it["key"], &it["partition"])).collect();
     assert_eq!(places, [(&json!("ada"), places[1].1); 3]);
-    let utf16 = cluster.run(&produce, b"\xff\xfea\0,\0b\0");
-    assert!(String::from_utf8_lossy(&utf16.stderr).contains("byte order mark"), "{utf16:?}");
+}
+
+#[test]
+fn text_that_would_be_misread_is_refused() {
+    let cluster = Cluster::start();
+    cluster.run_until_done(&["stream", "create", "s"]);
+    let keyed: &[&str] = &["produce", "s", "--key-separator", ","];
+    let inputs: [(&[&str], &[u8], &str); 4] = [
+        (keyed, b"\xff\xfea\0,\0b\0\n\0", "UTF-16"),
+        (keyed, b"\0a\0,\0b\0\n", "UTF-16"),
+        (&keyed[..2], b"\xfe\xff\0a\0\n", "UTF-16"),
+        (keyed, b"a,1\rb,2\r", "carriage return"),
+    ];
+
+    for (arguments, input, cause) in inputs {
+        let refused = cluster.run(arguments, input);
+
+        assert_eq!(refused.status.code(), Some(3), "{refused:?}");
+        assert!(String::from_utf8_lossy(&refused.stderr).contains(cause), "{refused:?}");
+    }
+    assert_eq!(consumed(&cluster, "s").len(), 0);
+}
+
+#[test]
+fn blank_lines_are_records_only_where_no_key_is_needed() {
+    let cluster = Cluster::start();
+    cluster.run_until_done(&["stream", "create", "log"]);
+    cluster.run_until_done(&["stream", "create", "table", "--compact"]);
+
+    let values = ["log", "table"].map(|stream| {
+        let sent =
+            cluster.run(&["produce", stream, "--key-separator=:"], b"a:1\n\n\r\n \t\nb:2\n\n");
+        assert!(sent.status.success(), "{sent:?}");
+        consumed(&cluster, stream).iter().map(|line| line["record"].clone()).collect::<Value>()
+    });
+
+    assert_eq!(values, [json!(["1", "", "\r", " \t", "2"]), json!(["1", "2"])]);
 }
 
 #[test]
