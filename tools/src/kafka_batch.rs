@@ -3,9 +3,9 @@
 use std::ops::ControlFlow;
 
 use palisade_engine::{Record, RecordLayout, WallTime};
-use palisade_kafka_records::Batch;
+use palisade_kafka_records::{Batch, Headers};
 
-use crate::output::record_to_json;
+use crate::output::RecordLine;
 
 /// A record to print.
 pub(crate) struct Shown<'a> {
@@ -13,14 +13,15 @@ pub(crate) struct Shown<'a> {
     pub(crate) record: Record<'a>,
     /// Whether the record is a tombstone, which is Kafka's null value.
     is_null: bool,
+    /// A Kafka record can have millions of headers, so they are not collected for `record`.
+    kafka_headers: Option<Headers<'a>>,
 }
 
-impl Shown<'_> {
-    pub(crate) fn to_json(&self, partition: u32, time_us: u64) -> serde_json::Value {
-        let mut line = record_to_json(partition, self.offset, time_us, &self.record);
-        if self.is_null {
-            line["record"] = serde_json::Value::Null;
-        }
+impl<'a> Shown<'a> {
+    pub(crate) fn to_json(&self, partition: u32, time_us: u64) -> RecordLine<'a> {
+        let mut line = RecordLine::new(partition, self.offset, time_us, self.record);
+        line.is_null = self.is_null;
+        line.kafka_headers.clone_from(&self.kafka_headers);
         line
     }
 }
@@ -38,7 +39,9 @@ pub(crate) fn for_each_record<'a, B>(
         let kafka = is_opaque.then(|| Batch::parse_compacted(record.value()).ok()).flatten();
         let flow = match kafka.filter(|batch| batch.span() <= count) {
             Some(batch) => show_kafka(batch, offset, from, &mut show)?,
-            None => show(Shown { offset, record, is_null: record.is_tombstone() })?,
+            None => {
+                show(Shown { offset, record, is_null: record.is_tombstone(), kafka_headers: None })?
+            }
         };
         if flow.is_break() {
             return Ok(flow);
@@ -61,15 +64,12 @@ fn show_kafka<B>(
         if offset < from {
             continue;
         }
-        let owned = kafka.headers.map(|(name, value)| (String::from_utf8_lossy(name), value));
-        let owned: Vec<_> = owned.collect();
-        let headers: Vec<_> =
-            owned.iter().map(|(name, it)| (&**name, it.unwrap_or_default())).collect();
         let time = WallTime(kafka.timestamp.max(0).unsigned_abs().saturating_mul(1000));
         let record = Record::new(kafka.value.unwrap_or_default());
-        let record = record.with_headers(&headers).with_timestamp(time);
+        let record = record.with_timestamp(time);
         let record = kafka.key.map_or(record, |key| record.with_key(key));
-        let flow = show(Shown { offset, record, is_null: kafka.value.is_none() })?;
+        let is_null = kafka.value.is_none();
+        let flow = show(Shown { offset, record, is_null, kafka_headers: Some(kafka.headers) })?;
         if flow.is_break() {
             return Ok(flow);
         }
@@ -88,7 +88,7 @@ mod tests {
     fn shown(payload: &[u8], from: u64) -> Vec<Value> {
         let mut lines = Vec::new();
         let show = |shown: Shown<'_>| {
-            let line = shown.to_json(0, 0);
+            let line = json!(shown.to_json(0, 0));
             lines.push(json!([line["offset"], line["key"], line["record"]]));
             Ok(ControlFlow::<()>::Continue(()))
         };
@@ -97,6 +97,23 @@ mod tests {
             for_each_record((RecordLayout::Opaque, 3), records, from, show).unwrap().is_continue()
         );
         lines
+    }
+
+    #[test]
+    fn kafka_headers_are_printed_without_being_collected() {
+        let mut batch = BatchBuilder::default();
+        batch.push(1, None, Some(b"value"), std::iter::repeat_n(("name", &b"text"[..]), 3));
+        let payload = batch.finish();
+        let records = [(10, Record::new(&payload))].into_iter();
+        let show = |shown: Shown<'_>| {
+            assert_eq!(shown.record.headers().count(), 0);
+            Ok(ControlFlow::Break(json!(shown.to_json(0, 0))))
+        };
+
+        let line = for_each_record((RecordLayout::Opaque, 1), records, 0, show).unwrap();
+
+        let headers = vec![json!({ "name": "name", "value": "text" }); 3];
+        assert_eq!(line.break_value().unwrap()["headers"], json!(headers));
     }
 
     #[test]

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use futures_util::future::{join_all, try_join_all};
-use futures_util::stream::{FuturesUnordered, StreamExt};
+use futures_util::future::join_all;
+use futures_util::stream::{self, FuturesUnordered, StreamExt};
 use palisade_engine::id::StreamId;
 use palisade_engine::queue::{Receipt, Settlement};
 use palisade_sidecar_metadata::state::QueueConfig;
@@ -27,6 +27,8 @@ const WATCH_PAUSE: Duration = Duration::from_millis(250);
 const STRAGGLER_WAIT: Duration = Duration::from_millis(500);
 /// How often a consumer looks for new partitions.
 const GROWTH_CHECK_EVERY: Duration = Duration::from_secs(10);
+/// The most partitions that a call on the whole queue asks at once.
+const PARTITIONS_AT_ONCE: usize = 256;
 
 /// A consumer of a queue. Send records to the queue with the usual appends.
 ///
@@ -221,6 +223,27 @@ impl QueueClient {
         }
     }
 
+    /// Returns whether any partition has a ready record. An empty [`receive`](Self::receive) does
+    /// not prove that none has, because it passes over the partitions that do not answer.
+    ///
+    /// Returns `None` if no known partition has one, but no voter has reported how many there are.
+    ///
+    /// # Errors
+    ///
+    /// [`DataError::NotAQueue`], or another [`ClientError`] if an owner did not answer in time.
+    pub async fn has_ready(&self) -> Result<Option<bool>, ClientError> {
+        let indexes = self.client.partition_indexes(&self.queue).await?;
+        let is_complete = self.client.known_partitions(&self.queue) > 0;
+        let ask = |index| wait_ready(&self.client, &self.queue, index, Duration::ZERO);
+        let mut answers = stream::iter(indexes).map(ask).buffer_unordered(PARTITIONS_AT_ONCE);
+        while let Some(is_ready) = answers.next().await {
+            if is_ready? {
+                return Ok(Some(true));
+            }
+        }
+        Ok(is_complete.then_some(false))
+    }
+
     /// Settles records, and returns once the result is durable on the ack quorum.
     ///
     /// # Errors
@@ -287,18 +310,18 @@ impl QueueClient {
     /// [`DataError::NotAQueue`], or another [`ClientError`] if an owner did not answer in time.
     pub async fn status(&self) -> Result<QueueStatus, ClientError> {
         let indexes = self.client.partition_indexes(&self.queue).await?;
-        let answers =
-            try_join_all(indexes.iter().map(|index| self.call(*index, QueueCall::Status)));
+        let ask = |index| async move { (index, self.call(index, QueueCall::Status).await) };
+        let mut answers = stream::iter(indexes).map(ask).buffer_unordered(PARTITIONS_AT_ONCE);
         let mut status = None;
-        for (index, response) in indexes.iter().zip(answers.await?) {
-            let ConsumerResponse::Status { counts, config, .. } = response else {
+        while let Some((index, response)) = answers.next().await {
+            let ConsumerResponse::Status { counts, config, .. } = response? else {
                 return Err(unexpected("a status"));
             };
             let empty =
                 QueueStatus { config, counts: QueueCounts::default(), partitions: BTreeMap::new() };
             let status = status.get_or_insert(empty);
             status.counts.add(counts);
-            status.partitions.insert(*index, counts);
+            status.partitions.insert(index, counts);
         }
         status.ok_or_else(|| unexpected("a partition"))
     }

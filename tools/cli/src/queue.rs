@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use clap::{Args, Subcommand, value_parser};
-use palisade_process::quantities::{parse_duration, parse_seconds};
+use palisade_process::quantities::parse_duration;
 
 use super::ClientArgs;
 
@@ -61,7 +61,7 @@ pub struct QueueReceiveArgs {
     #[arg(value_parser = value_parser!(u32).range(1..))]
     pub max: u32,
     /// How long to wait if no record is ready.
-    #[arg(long, default_value = "0s", value_name = "TIME", value_parser = parse_seconds)]
+    #[arg(long, default_value = "0s", value_name = "TIME", value_parser = parse_duration)]
     pub wait: Duration,
 }
 
@@ -94,8 +94,9 @@ pub struct QueueWorkArgs {
     /// Exit after this many deliveries [default: no limit].
     #[arg(long, value_name = "N")]
     pub max: Option<u64>,
-    /// Exit once there has been nothing to do for this long [default: wait until a signal].
-    #[arg(long, value_name = "TIME", value_parser = parse_seconds)]
+    /// Exit once there has been nothing to do for this long [default: wait until a signal]. The
+    /// exit code is 4 if a partition is unavailable then, because records may wait there.
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub wait: Option<Duration>,
     /// The command and its arguments, after `--`.
     #[arg(last = true, required = true, value_name = "COMMAND")]

@@ -3,15 +3,16 @@
 use std::io::{BufWriter, Write, stdout};
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, bail};
 use palisade_cli::{QueueArgs, QueueCommand, QueueReceiveArgs, QueueSettleArgs};
 use palisade_process::quantities::counted;
-use palisade_sidecar::client::{QueueClient, QueueStatus, Receipt, Settlement};
+use palisade_sidecar::client::{DataClient, QueueClient, QueueStatus, Receipt, Settlement};
 use serde_json::json;
+use tokio::time::sleep;
 
-use super::classify;
-use crate::outcome::{AnsweredRefusal, Outcome};
-use crate::output::record_to_json;
+use super::{UNREACHABLE_PAUSE, classify, is_transient};
+use crate::outcome::{AnsweredRefusal, Outcome, UnknownOutcome};
+use crate::output::RecordLine;
 
 pub(crate) async fn run(command: &QueueCommand, json: bool) -> anyhow::Result<Outcome> {
     match command {
@@ -34,20 +35,49 @@ pub(super) async fn connect(args: &QueueArgs) -> anyhow::Result<QueueClient> {
     Ok(QueueClient::new(super::connect(&args.client, &args.name).await?, &args.name))
 }
 
+/// Returns whether a record is ready. Fails with an unknown outcome if some partition cannot tell.
+pub(super) async fn has_ready(queue: &QueueClient, name: &str) -> anyhow::Result<bool> {
+    let why = match queue.has_ready().await {
+        Ok(Some(has_ready)) => return Ok(has_ready),
+        Ok(None) => "no voter is reachable to list its partitions".to_owned(),
+        Err(error) if is_transient(&error) => error.to_string(),
+        Err(error) => return Err(classify(error)),
+    };
+    bail!(UnknownOutcome(format!(
+        "records may be waiting in a part of {name} that is unavailable: {why}; see `palisade \
+         status`"
+    )))
+}
+
+/// Returns the outcome of a command that is about to cover the partitions which it can find.
+/// `doing` describes the command in the warning that it may miss some.
+async fn coverage(client: &DataClient, name: &str, doing: &str) -> anyhow::Result<Outcome> {
+    if client.partitions(name).await.map_err(classify)?.is_some() {
+        return Ok(Outcome::Done);
+    }
+    eprintln!("no voter is reachable: {doing} only the partitions that a node currently serves");
+    Ok(Outcome::Unknown)
+}
+
 async fn receive(args: &QueueReceiveArgs, json: bool) -> anyhow::Result<Outcome> {
     let mut queue = connect(&args.queue).await?;
-    let records = queue.receive(args.max as usize, args.wait).await.map_err(classify)?;
+    let mut records = queue.receive(args.max as usize, args.wait).await.map_err(classify)?;
+    while records.is_empty() && has_ready(&queue, &args.queue.name).await? {
+        sleep(UNREACHABLE_PAUSE).await;
+        records = queue.receive(args.max as usize, Duration::ZERO).await.map_err(classify)?;
+    }
     let mut output = BufWriter::new(stdout().lock());
     for record in &records {
         let receipt = record.receipt;
         let time_us = record.append_time_us;
         let written = if json {
-            let mut line = record.with_record(|it| {
-                record_to_json(receipt.partition(), receipt.offset().0, time_us, it)
-            });
-            (line["receipt"], line["deliveries"]) =
-                (receipt.to_string().into(), record.deliveries.into());
-            writeln!(output, "{line}")
+            record.with_record(|job| {
+                let mut line =
+                    RecordLine::new(receipt.partition(), receipt.offset().0, time_us, *job);
+                line["receipt"] = receipt.to_string().into();
+                line["deliveries"] = record.deliveries.into();
+                writeln!(output, "{line}")
+            })
         } else {
             output.write_all(&[format!("{receipt}\t").as_bytes(), &record.value, b"\n"].concat())
         };
@@ -69,46 +99,38 @@ async fn settle(
     receipts.sort_unstable();
     receipts.dedup();
     connect(&args.queue).await?.settle(&receipts, how).await.map_err(classify)?;
-    print_count(done, receipts.len() as u64, json)
+    print_count(done, receipts.len() as u64, json)?;
+    Ok(Outcome::Done)
 }
 
-fn print_count(done: &str, records: u64, json: bool) -> anyhow::Result<Outcome> {
+fn print_count(done: &str, records: u64, json: bool) -> anyhow::Result<()> {
     if json {
         writeln!(stdout(), "{}", json!({ done: records }))?
     } else {
         writeln!(stdout(), "{done} {}", counted(records, "record"))?
     }
-    Ok(Outcome::Done)
+    Ok(())
 }
 
 async fn redrive(args: &QueueArgs, json: bool) -> anyhow::Result<Outcome> {
     let client = super::connect(&args.client, &args.name).await?;
-    let is_complete = client.partitions(&args.name).await.map_err(classify)?.is_some();
-    if !is_complete {
-        eprintln!(
-            "no voter is reachable: redriving only the partitions that a node currently serves"
-        );
-    }
+    let outcome = coverage(&client, &args.name, "redriving").await?;
     let records = QueueClient::new(client, &args.name).redrive().await.map_err(classify)?;
-    print_count("redriven", records, json)
+    print_count("redriven", records, json)?;
+    Ok(outcome)
 }
 
 async fn show(args: &QueueArgs, json: bool) -> anyhow::Result<Outcome> {
     let client = super::connect(&args.client, &args.name).await?;
-    let status = QueueClient::new(client.clone(), &args.name).status().await.map_err(classify)?;
-    let is_complete = client.partitions(&args.name).await.map_err(classify)?.is_some();
-    if !is_complete {
-        eprintln!(
-            "no voter is reachable: counting only the partitions that a node currently serves"
-        );
-    }
+    let outcome = coverage(&client, &args.name, "counting").await?;
+    let status = QueueClient::new(client, &args.name).status().await.map_err(classify)?;
     let text = if json {
         format!("{}\n", json_of(&args.name, &status))
     } else {
         text_of(&args.name, &status)
     };
     stdout().write_all(text.as_bytes())?;
-    Ok(Outcome::Done)
+    Ok(outcome)
 }
 
 fn json_of(name: &str, status: &QueueStatus) -> serde_json::Value {

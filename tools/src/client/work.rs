@@ -94,10 +94,6 @@ async fn work(
                 for record in records {
                     jobs.push(work_on(consumer.clone(), args, record, &config));
                 }
-                let is_idle = was_idle && jobs.is_empty();
-                if is_idle && args.wait.is_some_and(|wait| busy_at.elapsed() >= wait) {
-                    break;
-                }
             }
             Err(error) if may_pass(&error) => {
                 if !std::mem::replace(&mut has_warned, true) {
@@ -105,6 +101,14 @@ async fn work(
                 }
             }
             Err(error) => failure = Some(classify(error)),
+        }
+        let is_idle = was_idle && jobs.is_empty() && failure.is_none();
+        if is_idle && args.wait.is_some_and(|wait| busy_at.elapsed() >= wait) {
+            match consumer.has_ready().await {
+                Ok(true) => {}
+                Ok(false) => break,
+                Err(error) => failure = Some(error),
+            }
         }
     }
     while let Some(ended) = jobs.next().await {

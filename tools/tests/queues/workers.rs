@@ -7,7 +7,7 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::json;
 
-use super::{counts, create, ok};
+use super::{counts, create, ok, run};
 use crate::harness::Cluster;
 use crate::harness::partitions::owner;
 
@@ -110,4 +110,22 @@ fn worker_starts_while_a_partition_is_down() {
     cluster.kill(&owner(&cluster, "v1", "jobs"));
 
     assert_eq!(ok(&cluster, "queue work jobs --max 1 -- cat", ""), [1]);
+}
+
+#[test]
+fn commands_that_cover_only_a_part_of_a_queue_exit_with_4() {
+    let mut cluster = Cluster::formed(1, 2);
+    create(&cluster, "jobs --kind queue --partitions 2 --replicas 1");
+    ok(&cluster, "produce jobs --partition 1", "1\n");
+    let lost = cluster.palisade(&["v1"], &["partition", "show", "jobs/1"]).json["owner"].clone();
+    let idle =
+        ["queue work jobs --wait 0s --deadline 2s -- cat", "queue receive jobs --deadline 2s"];
+
+    cluster.kill(lost.as_str().unwrap());
+    assert_eq!(idle.map(|command| run(&cluster, command, "").0), [4, 4]);
+
+    cluster.kill("v1");
+    assert_eq!(idle.map(|command| run(&cluster, command, "").0), [4, 4]);
+    let whole = ["queue show jobs", "queue redrive jobs"];
+    assert_eq!(whole.map(|command| run(&cluster, command, "").0), [4, 4]);
 }

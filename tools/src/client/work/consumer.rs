@@ -9,7 +9,7 @@ use palisade_sidecar::client::{
 use palisade_sidecar::types::HelloRefusal;
 use tokio::time::{Instant, sleep};
 
-use crate::client::queue::connect;
+use crate::client::queue::{connect, has_ready};
 
 /// The pause before each attempt to connect again.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(250);
@@ -41,6 +41,10 @@ impl<'a> Consumer<'a> {
                 return received;
             }
         }
+    }
+
+    pub(super) async fn has_ready(&self) -> anyhow::Result<bool> {
+        has_ready(&self.queue, &self.args.name).await
     }
 
     pub(super) async fn settle(
