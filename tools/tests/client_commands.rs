@@ -2,6 +2,8 @@
 
 mod complete_reads;
 mod keyed_records;
+mod limited_memory;
+mod resent_input;
 mod running_clients;
 
 use std::io::{BufRead, BufReader, Write};
@@ -116,7 +118,6 @@ fn records_pass_through_a_cluster_exactly_once() {
     let named = ["--partition", "1", "--producer", "7", "--batch", "10"];
     cluster.produce(&named, &few);
     cluster.produce(&named, &few);
-    resend_and_reuse_a_producer_id(&cluster);
     long_records_between_short_ones(&cluster);
     follow_a_stream_that_grows(&cluster);
 
@@ -135,25 +136,6 @@ fn records_pass_through_a_cluster_exactly_once() {
     outlive_both_nodes(&mut cluster);
     lose_an_owner_mid_stream(&mut cluster);
     run_without_voters(&mut cluster);
-}
-
-/// A resend is counted as repeated, and different input under the same producer ID is reported as
-/// an error.
-fn resend_and_reuse_a_producer_id(cluster: &Cluster) {
-    let stream = ["stream", "create", "named"];
-    cluster.run_until_done(&stream);
-    let produce = |input: &[u8]| {
-        let output = cluster.run(&["produce", "named", "--producer", "8", "--json"], input);
-        let answer: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
-        (output.status.code().unwrap(), answer["records"].as_u64(), answer["repeated"].as_u64())
-    };
-
-    assert_eq!(produce(&lines(5)), (0, Some(5), Some(0)));
-    assert_eq!(produce(&lines(5)), (0, Some(0), Some(5)));
-    let mistaken = cluster.run(&["produce", "named", "--producer", "8"], &lines(6));
-    assert_ne!(mistaken.status.code(), Some(0));
-    let printed = String::from_utf8_lossy(&mistaken.stderr).into_owned();
-    assert!(printed.contains("epoch 0 of this producer"), "{printed}");
 }
 
 /// A record that does not fit the current batch goes into a batch of its own. A record that fits no

@@ -46,8 +46,8 @@ const WRITE_BUFFER_BYTES: usize = 64 << 10;
 const LARGE_ANSWER_BYTES_MIN: usize = 128 << 10;
 /// In-flight bytes are counted in units of this size, so that the count fits a semaphore.
 const UNIT_BYTES: usize = 1024;
-/// The maximum number of long polls on one connection. The node's own limit is slightly higher.
-const LONG_POLLS_MAX: usize = 48;
+/// The maximum number of reads and long polls on one connection. The node's own limit is slightly higher.
+const READS_MAX: usize = 48;
 
 /// After this much silence, the client sends a probe that the node answers at once.
 const PROBE_AFTER: Duration = Duration::from_millis(500);
@@ -77,7 +77,7 @@ pub(super) struct Connection {
     requests: Arc<Semaphore>,
     units: Arc<Semaphore>,
     units_max: u32,
-    long_polls: Arc<Semaphore>,
+    reads: Arc<Semaphore>,
     next_request: AtomicU64,
     _tasks: JoinSet<()>,
 }
@@ -116,7 +116,7 @@ pub(super) struct Submitted {
 struct PendingRequest {
     sender: oneshot::Sender<Answer>,
     permits: Option<Permits>,
-    /// A long poll's slot. The node holds the slot even after the caller abandons the read.
+    /// A read's slot. The node holds the slot even after the caller abandons the read.
     read: Option<OwnedSemaphorePermit>,
 }
 
@@ -198,7 +198,7 @@ impl Connection {
             requests: Arc::new(Semaphore::new(limits.requests_max.max(1))),
             units: Arc::new(Semaphore::new(units_max as usize)),
             units_max,
-            long_polls: Arc::new(Semaphore::new(LONG_POLLS_MAX)),
+            reads: Arc::new(Semaphore::new(READS_MAX)),
             next_request: AtomicU64::new(UNTRACKED + 1),
             _tasks: tasks,
         })
@@ -243,7 +243,7 @@ impl Connection {
 
     /// Reserves a slot for a long poll, or returns `None` if all slots are taken.
     pub(super) fn long_poll_slot(&self) -> Option<OwnedSemaphorePermit> {
-        self.long_polls.clone().try_acquire_owned().ok()
+        self.reads.clone().try_acquire_owned().ok()
     }
 
     /// Waits until the in-flight limits allow the request, then queues it. Requests are sent in the
@@ -255,6 +255,15 @@ impl Connection {
         (payload, encoding): (Bytes, u8),
         long_poll_slot: Option<OwnedSemaphorePermit>,
     ) -> Option<Submitted> {
+        let is_read = matches!(
+            request,
+            Outgoing::Data(Request::Read(_)) | Outgoing::V14(RequestV14::Read { .. })
+        );
+        // The node would refuse a read beyond its slots, and the retries would overload it.
+        let read = match long_poll_slot {
+            None if is_read => Some(self.reads.clone().acquire_owned().await.ok()?),
+            slot => slot,
+        };
         let units = u32::try_from(payload.len().div_ceil(UNIT_BYTES)).unwrap_or(u32::MAX);
         let units = units.clamp(1, self.units_max);
         let permits = Permits {
@@ -266,7 +275,7 @@ impl Connection {
         self.table
             .lock()
             .as_mut()?
-            .add(number, PendingRequest { sender, permits: Some(permits), read: long_poll_slot });
+            .add(number, PendingRequest { sender, permits: Some(permits), read });
         // From here on, dropping this future releases the permits.
         let address = self.address.clone();
         let table = self.table.clone();

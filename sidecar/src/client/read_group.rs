@@ -12,6 +12,7 @@ use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::wire::data::Response;
 use palisade_sidecar_metadata::wire::encoded::Reply;
 use palisade_sidecar_metadata::wire::reads::{RequestV14, SharedPart, SharedRead, SharedStart};
+use palisade_sidecar_metadata::wire::records::ReceivedBatch;
 use palisade_sidecar_metadata::wire::session::PartitionKey;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::timeout;
@@ -26,6 +27,9 @@ const UNREAD_BYTES_MAX: u32 = 8 << 20;
 
 /// A reader can join only between two requests. So their wait starts short, and doubles up to this.
 const WAIT_MS_MAX: u32 = 256;
+
+/// A subscription with fewer readers does not look for those that were dropped.
+const SWEEP_READERS_MIN: usize = 1024;
 
 /// How long the readers of a node read alone after an error.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
@@ -73,6 +77,7 @@ impl ReadGroup {
                 readers: HashMap::default(),
                 changes: HashMap::default(),
                 unread,
+                sweep_at_readers: SWEEP_READERS_MIN,
             };
             tokio::spawn(node.run(nodes.clone(), owner.address).boxed());
             feed
@@ -91,6 +96,7 @@ struct NodeFeed {
     readers: HashMap<u32, mpsc::UnboundedSender<Unread>>,
     changes: HashMap<u32, Option<SharedStart>>,
     unread: Arc<Semaphore>,
+    sweep_at_readers: usize,
 }
 
 impl NodeFeed {
@@ -114,6 +120,7 @@ impl NodeFeed {
             while let Ok(join) = self.joins.try_recv() {
                 self.add(join);
             }
+            self.sweep();
             wait_ms = if self.changes.is_empty() { WAIT_MS_MAX.min(2 * wait_ms) } else { 1 };
             let read = SharedRead {
                 partition: self.partition,
@@ -140,6 +147,15 @@ impl NodeFeed {
         }
     }
 
+    /// Unsubscribes the readers that were dropped, each time that their number has doubled.
+    fn sweep(&mut self) {
+        if self.readers.len() >= self.sweep_at_readers {
+            let dropped = self.readers.extract_if(|_, reader| reader.is_closed());
+            self.changes.extend(dropped.map(|(index, _)| (index, None)));
+            self.sweep_at_readers = SWEEP_READERS_MIN.max(2 * self.readers.len());
+        }
+    }
+
     async fn deliver(
         &mut self,
         SharedPart { index, answer }: SharedPart,
@@ -153,9 +169,13 @@ impl NodeFeed {
                 &formats,
                 payload.split_to(payload.len().min(bytes as usize)),
             )?;
-            let permit =
-                self.unread.clone().acquire_many_owned(bytes.min(UNREAD_BYTES_MAX)).await.ok();
+            // The subscription would continue behind the batches that were not decoded.
+            let is_whole = outcome.next_offset == answer.next_offset;
+            let decoded: usize = outcome.batches.iter().map(ReceivedBatch::decoded_bytes).sum();
+            let permits = u32::try_from(decoded).unwrap_or(u32::MAX).min(UNREAD_BYTES_MAX);
+            let permit = self.unread.clone().acquire_many_owned(permits).await.ok();
             if self.readers.get(&index).is_some_and(|reader| reader.send((outcome, permit)).is_ok())
+                && is_whole
             {
                 return Ok(());
             }

@@ -3,10 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures_util::future::try_join_all;
+use futures_util::future::join_all;
+use futures_util::stream::{self, StreamExt, TryStreamExt};
 use palisade_cli::Start;
 use palisade_sidecar::client::{ClientError, DataClient, GroupClient, GroupMember};
 use tokio::sync::Mutex;
+
+/// The most partitions whose offsets are looked up at once.
+pub(super) const LOOKUPS_AT_ONCE: usize = 256;
+/// The most partitions of one member. The node stores a join or a commit in one batch, which has
+/// room for this many positions even if the group's name is long.
+const MEMBER_PARTITIONS_MAX: usize = 2048;
 
 /// One consumer's hold on the partitions of a group. Without a group it stores nothing.
 #[derive(Clone, Debug)]
@@ -34,32 +41,45 @@ impl Positions {
         }
     }
 
-    /// Takes over partitions, and returns where each starts. `from` applies to a partition without
+    /// Takes over partitions, and returns each with its start. `from` applies to a partition without
     /// a position.
     pub(super) async fn join(
         &self,
         partitions: &[u32],
         from: Start,
-    ) -> Result<Vec<Start>, ClientError> {
-        let Some(group) = self.group.as_ref().filter(|_| !partitions.is_empty()) else {
-            return Ok(vec![from; partitions.len()]);
+    ) -> Result<Vec<(u32, Start)>, ClientError> {
+        let Some(group) = &self.group else {
+            return Ok(partitions.iter().map(|partition| (*partition, from)).collect());
         };
+        let mut starts = Vec::new();
+        for some in partitions.chunks(MEMBER_PARTITIONS_MAX) {
+            starts.extend(self.add_member(group, some, from).await?);
+        }
+        Ok(starts)
+    }
+
+    async fn add_member(
+        &self,
+        group: &str,
+        partitions: &[u32],
+        from: Start,
+    ) -> Result<Vec<(u32, Start)>, ClientError> {
         let mut member =
             GroupClient::new(self.client.clone(), &self.stream).join(group, partitions).await?;
         // `end` and times move, so the next run must not resolve them again.
         if !matches!(from, Start::Oldest | Start::Offset(_)) {
-            let new = partitions.iter().copied().filter(|it| member.position(*it).is_none());
+            let mut new = partitions.to_vec();
+            new.retain(|partition| member.position(*partition).is_none());
             let resolve = |partition| async move {
-                from.offset_in(&self.client, &self.stream, partition)
-                    .await
-                    .map(|at| (partition, at))
+                let offset = from.offset_in(&self.client, &self.stream, partition).await;
+                offset.map(|offset| (partition, offset))
             };
-            let resolving: Vec<_> = new.map(resolve).collect();
-            let first = try_join_all(resolving).await?;
+            let resolving = stream::iter(new).map(resolve).buffer_unordered(LOOKUPS_AT_ONCE);
+            let first: Vec<_> = resolving.try_collect().await?;
             member.commit(&first).await?;
         }
-        let starts =
-            partitions.iter().map(|it| member.position(*it).map_or(from, Start::Offset)).collect();
+        let start = |partition| (partition, member.position(partition).map_or(from, Start::Offset));
+        let starts = partitions.iter().copied().map(start).collect();
         let members = &mut *self.members.lock().await;
         members.by_partition.extend(partitions.iter().map(|it| (*it, members.all.len())));
         members.all.push(member);
@@ -76,12 +96,19 @@ impl Positions {
         members.all[*members.by_partition.get(&partition)?].position(partition)
     }
 
-    /// Stores that every record of a partition below `end` has been written out.
-    pub(super) async fn commit(&self, partition: u32, end: u64) -> Result<(), ClientError> {
+    /// Stores for each partition that every record below its end has been written out. After an
+    /// error, the positions of some partitions may be stored.
+    pub(super) async fn commit(&self, ends: BTreeMap<u32, u64>) -> Result<(), ClientError> {
         let members = &mut *self.members.lock().await;
-        match members.by_partition.get(&partition) {
-            Some(index) => members.all[*index].commit(&[(partition, end)]).await,
-            None => Ok(()),
+        let mut by_member = BTreeMap::<usize, Vec<_>>::new();
+        for (partition, end) in ends {
+            let member = members.by_partition[&partition];
+            by_member.entry(member).or_default().push((partition, end));
         }
+        let commits = members.all.iter_mut().enumerate().filter_map(|(index, member)| {
+            let ends = by_member.remove(&index)?;
+            Some(async move { member.commit(&ends).await })
+        });
+        join_all(commits).await.into_iter().collect()
     }
 }

@@ -108,6 +108,22 @@ fn group_counts_and_reads_new_partitions_from_their_start() {
 }
 
 #[test]
+fn group_that_has_missed_trimmed_records_exits_with_4_once() {
+    let cluster = Cluster::formed(1, 1);
+    change(&cluster, "stream create s");
+    run(&cluster, "produce s", "a\nb\nc\n");
+    run(&cluster, "consume s --group g --max 1", "");
+    run(&cluster, "stream trim s --all", "");
+
+    let missed = output_of(command(&cluster, "consume s --group g --deadline 60s"), "");
+
+    assert_eq!(missed.status.code(), Some(4), "{missed:?}");
+    assert!(String::from_utf8_lossy(&missed.stderr).contains("trimmed"), "{missed:?}");
+    assert_eq!(run(&cluster, "consume s --group g", ""), "");
+    assert_eq!(run(&cluster, "consume s --group new", ""), "");
+}
+
+#[test]
 fn late_commit_does_not_move_a_group_back() {
     let cluster = Cluster::formed(1, 1);
     change(&cluster, "stream create s");

@@ -18,6 +18,10 @@ pub const RECORDS_PER_BATCH_MAX: u32 = palisade_engine::RECORDS_PER_BATCH_MAX;
 
 const LENGTH_BYTES: usize = 4;
 
+/// Decoding a response stops at this size. One response can have thousands of small batches that
+/// each decompress to megabytes.
+const DECODED_BYTES_MAX: usize = 16 << 20;
+
 /// Records to append as one batch. Cloning shares the bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordBatch(palisade_engine::RecordBatch);
@@ -161,7 +165,8 @@ impl ReceivedBatch {
         ReceivedBatch::cut_encoded(heads, &[], payload)
     }
 
-    /// Like [`cut`](Self::cut), and decompresses. A batch without a format is plain.
+    /// Like [`cut`](Self::cut), and decompresses. A batch without a format is plain. If the
+    /// batches expand too much, only the first ones are returned.
     #[doc(hidden)]
     pub fn cut_encoded(
         heads: &[BatchHead],
@@ -169,7 +174,11 @@ impl ReceivedBatch {
         mut payload: Bytes,
     ) -> Result<Vec<ReceivedBatch>, WireError> {
         let mut batches = Vec::with_capacity(heads.len());
+        let mut decoded_bytes = 0;
         for (index, head) in heads.iter().enumerate() {
+            if decoded_bytes >= DECODED_BYTES_MAX {
+                return Ok(batches);
+            }
             let format = formats.get(index).copied().unwrap_or_default();
             let bytes = usize::try_from(head.payload_bytes).unwrap_or(usize::MAX);
             if bytes > payload.len() {
@@ -184,11 +193,9 @@ impl ReceivedBatch {
                 head.payload_crc,
             );
             let client_time = WallTime(format.client_time_us);
-            batches.push(ReceivedBatch {
-                head: *head,
-                client_time,
-                batch: batch.map_err(invalid)?,
-            });
+            let batch = ReceivedBatch { head: *head, client_time, batch: batch.map_err(invalid)? };
+            decoded_bytes += batch.batch.payload().len();
+            batches.push(batch);
         }
         match payload.len() {
             0 => Ok(batches),
@@ -208,6 +215,12 @@ impl ReceivedBatch {
     #[inline]
     pub fn base_offset(&self) -> u64 {
         self.head.base_offset
+    }
+
+    /// Returns the memory that the batch takes without its compression.
+    #[must_use]
+    pub fn decoded_bytes(&self) -> usize {
+        size_of::<ReceivedBatch>() + self.batch.payload().len()
     }
 
     /// Returns the layout of the records. An opaque batch has one record: its payload.
