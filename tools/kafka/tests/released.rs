@@ -36,6 +36,11 @@ fn queue_and_group_of_0_3_0_continue() {
     assert_queue_and_group_continue("0.3.0/broker.tar.gz");
 }
 
+#[test]
+fn queue_and_group_of_0_4_0_continue() {
+    assert_queue_and_group_continue("0.4.0/broker.tar.gz");
+}
+
 fn assert_queue_and_group_continue(archive: &str) {
     let broker = Broker::start_in(unpack(archive), &[]);
 
@@ -63,6 +68,11 @@ fn user_of_0_2_0_keeps_its_token_its_rights_and_its_kafka_offsets() {
 #[test]
 fn user_of_0_3_0_keeps_its_token_its_rights_and_its_kafka_offsets() {
     assert_user_continues("0.3.0/broker.tar.gz");
+}
+
+#[test]
+fn user_of_0_4_0_keeps_its_token_its_rights_and_its_kafka_offsets() {
+    assert_user_continues("0.4.0/broker.tar.gz");
 }
 
 fn assert_user_continues(archive: &str) {

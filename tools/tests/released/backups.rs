@@ -33,12 +33,21 @@ fn assert_verified(archive: &str) {
 
 #[test]
 fn cluster_of_0_3_0_keeps_its_compacted_stream_and_continues_its_backups() {
+    assert_cluster_continues_its_backups("0.3.0");
+}
+
+#[test]
+fn cluster_of_0_4_0_keeps_its_compacted_stream_and_continues_its_backups() {
+    assert_cluster_continues_its_backups("0.4.0");
+}
+
+fn assert_cluster_continues_its_backups(release: &str) {
     let scratch = scratch();
-    unpack("0.3.0/backups.tar.gz", scratch.path());
+    unpack(&format!("{release}/backups.tar.gz"), scratch.path());
     let archive = scratch.path().join("archive");
     let archive = archive.to_str().unwrap();
 
-    let cluster = upgraded_cluster_from("0.3.0/compacted.tar.gz");
+    let cluster = upgraded_cluster_from(&format!("{release}/compacted.tar.gz"));
 
     assert_has_all_streams(&cluster);
     let output = client(&cluster, &["backup", "create", archive], "");
@@ -48,8 +57,30 @@ fn cluster_of_0_3_0_keeps_its_compacted_stream_and_continues_its_backups() {
 
 #[test]
 fn backups_of_0_3_0_are_verified_and_restored() {
+    assert_backups_are_restored("0.3.0");
+}
+
+#[test]
+fn backups_of_0_4_0_are_verified_and_restored() {
+    assert_backups_are_restored("0.4.0");
+}
+
+#[test]
+fn backup_of_0_4_0_restores_only_committed_transactions() {
     let scratch = scratch();
-    unpack("0.3.0/backups.tar.gz", scratch.path());
+    unpack("0.4.0/transactions.tar.gz", scratch.path());
+    let archive = scratch.path().join("archive");
+    let cluster = Cluster::formed(1, 3);
+
+    let output = client(&cluster, &["restore", archive.to_str().unwrap()], "");
+
+    assert!(output.status.success(), "{output:?}");
+    until_read(&cluster, "ledger", "0", &lines(1..=10));
+}
+
+fn assert_backups_are_restored(release: &str) {
+    let scratch = scratch();
+    unpack(&format!("{release}/backups.tar.gz"), scratch.path());
     let archive = scratch.path().join("archive");
     let archive = archive.to_str().unwrap();
     let cluster = Cluster::formed(1, 3);

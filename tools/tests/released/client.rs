@@ -179,6 +179,11 @@ fn produce_and_consume_of_0_3_0_are_served() {
     assert_served("0.3.0", replay_later_versions);
 }
 
+#[test]
+fn produce_and_consume_of_0_4_0_are_served() {
+    assert_served("0.4.0", replay_later_versions);
+}
+
 fn assert_served(release: &str, replay_data: fn(&str, &[u8]) -> String) {
     let cluster = upgraded_cluster(release);
     for node in NODES {

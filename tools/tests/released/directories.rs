@@ -2,15 +2,18 @@
 
 use serde_json::Value;
 
-use super::{client, lines, unpack, until_read, upgraded_cluster};
+use super::{client, lines, unpack, until_read, upgraded_cluster, upgraded_cluster_from};
 use crate::harness::partitions::{NODES, partition};
 use crate::log_commands::{palisade, scratch};
 
+/// The first release has no packs and no bulk files.
+const RELEASES: [&str; 4] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0"];
+
 /// Reads each partition offline, opens the engine to append to it, and reads it again.
-fn assert_opens_with_all_records(archive: &str, partitions: &[&str]) {
+fn assert_opens_with_all_records(release: &str, archive: &str, partitions: &[&str]) {
     for io in ["auto", "blocking"] {
         let scratch = scratch();
-        unpack(archive, scratch.path());
+        unpack(&format!("{release}/{archive}.tar.gz"), scratch.path());
         let data = scratch.path().join("data");
         let log = |command: &str, more: &[&str], input: &[u8]| {
             let output =
@@ -38,29 +41,33 @@ fn assert_opens_with_all_records(archive: &str, partitions: &[&str]) {
 
 #[test]
 fn cleanly_closed_standalone_directory_opens_with_all_records() {
-    for archive in ["0.1.0/clean.tar.gz", "0.2.0/clean.tar.gz", "0.3.0/clean.tar.gz"] {
-        assert_opens_with_all_records(archive, &["orders/0", "orders/1", "wide/0"]);
+    for release in RELEASES {
+        assert_opens_with_all_records(release, "clean", &["orders/0", "orders/1", "wide/0"]);
     }
 }
 
 #[test]
 fn standalone_directory_opens_with_its_journal_only_records() {
-    for archive in ["0.1.0/journaled.tar.gz", "0.2.0/journaled.tar.gz", "0.3.0/journaled.tar.gz"] {
-        assert_opens_with_all_records(archive, &["bench/0", "bench/1", "bench/2", "bench/3"]);
+    for release in RELEASES {
+        assert_opens_with_all_records(
+            release,
+            "journaled",
+            &["bench/0", "bench/1", "bench/2", "bench/3"],
+        );
     }
 }
 
 #[test]
 fn standalone_directory_opens_with_the_records_in_its_packs() {
-    for archive in ["0.2.0/packed.tar.gz", "0.3.0/packed.tar.gz"] {
-        assert_opens_with_all_records(archive, &["slow/0", "slow/4", "slow/7"]);
+    for release in &RELEASES[1..] {
+        assert_opens_with_all_records(release, "packed", &["slow/0", "slow/4", "slow/7"]);
     }
 }
 
 #[test]
 fn killed_standalone_directory_opens_with_the_records_in_its_bulk_files() {
-    for archive in ["0.2.0/bulk.tar.gz", "0.3.0/bulk.tar.gz"] {
-        assert_opens_with_all_records(archive, &["bench/8", "bench/15"]);
+    for release in &RELEASES[1..] {
+        assert_opens_with_all_records(release, "bulk", &["bench/8", "bench/15"]);
     }
 }
 
@@ -77,6 +84,25 @@ fn killed_voters_and_nodes_of_0_2_0_open_with_all_records() {
 #[test]
 fn killed_voters_and_nodes_of_0_3_0_open_with_all_records() {
     assert_cluster_opens_with_all_records("0.3.0");
+}
+
+#[test]
+fn killed_voters_and_nodes_of_0_4_0_open_with_all_records() {
+    assert_cluster_opens_with_all_records("0.4.0");
+}
+
+/// The log has 1 to 5 committed, 901 to 903 aborted, 6 to 10 committed, 911 to 913 in a transaction
+/// that is still open, and then 11 to 15 without a transaction.
+#[test]
+fn transactions_of_0_4_0_keep_their_outcomes() {
+    let cluster = upgraded_cluster_from("0.4.0/transactions.tar.gz");
+
+    // The open transaction has either expired, or its successor aborts it.
+    let successor = ["produce", "ledger", "--transaction", "abandoned"];
+    let output = client(&cluster, &successor, &lines(16..=20));
+
+    assert!(output.status.success(), "{output:?}");
+    until_read(&cluster, "ledger", "0", &lines(1..=20));
 }
 
 fn assert_cluster_opens_with_all_records(release: &str) {

@@ -12,8 +12,8 @@ use openraft::{Entry, EntryPayload, LogId, Vote};
 use palisade_sidecar_metadata::state::{self, ReplicaFault, View};
 use palisade_sidecar_metadata::wire::session::health;
 use palisade_sidecar_metadata::wire::{
-    self, consumers, data, directory, discovery, encoded, hello, probe, reads, routes, session,
-    users,
+    self, consumers, data, directory, discovery, encoded, hello, pre_vote, probe, reads, routes,
+    session, transactions, users,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -84,8 +84,9 @@ impl Sample {
 }
 
 #[test]
-fn messages_of_nodes_and_clients_keep_the_bytes_of_wire_versions_9_to_15() {
-    for sample in ["wire9.txt", "wire13.txt", "wire15.txt"].into_iter().flat_map(Sample::all_of) {
+fn messages_of_nodes_and_clients_keep_the_bytes_of_wire_versions_9_to_17() {
+    let files = ["wire9.txt", "wire13.txt", "wire15.txt", "wire17.txt"];
+    for sample in files.into_iter().flat_map(Sample::all_of) {
         match sample.kind.as_str() {
             "Hello" => sample.check_session::<hello::Hello>(wire::WIRE_VERSION),
             "HelloAnswer" => sample.check_session::<hello::HelloAnswer>(wire::WIRE_VERSION),
@@ -121,6 +122,14 @@ fn messages_of_nodes_and_clients_keep_the_bytes_of_wire_versions_9_to_15() {
             "ResponseV14" => sample.check_data::<reads::ResponseV14>(14),
             "Probe" => sample.check_session::<probe::Probe>(15),
             "ProbeAnswer" => sample.check_session::<probe::ProbeAnswer>(15),
+            "PreVote" => sample.check_session::<pre_vote::PreVote>(16),
+            "PreVoteQuestions" => sample.check_session::<Vec<session::PartitionKey>>(16),
+            "ClientPorts" => sample.check_session::<probe::ClientPorts>(16),
+            "Reached" => sample.check_session::<probe::Reached>(17),
+            "RequestV17" => sample.check_data::<transactions::RequestV17>(17),
+            "ResponseV17" => sample.check_data::<transactions::ResponseV17>(17),
+            "LookupV17" => sample.check_session::<transactions::LookupV17>(17),
+            "LookupAnswerV17" => sample.check_session::<transactions::LookupAnswerV17>(17),
             other => panic!("no message is called {other}"),
         }
     }
@@ -128,7 +137,8 @@ fn messages_of_nodes_and_clients_keep_the_bytes_of_wire_versions_9_to_15() {
 
 #[test]
 fn messages_between_voters_keep_the_bytes_of_protocols_6_and_7() {
-    for sample in ["voters6.txt", "voters7.txt"].into_iter().flat_map(Sample::all_of) {
+    let files = ["voters6.txt", "voters7.txt", "voters7-layout10.txt"];
+    for sample in files.into_iter().flat_map(Sample::all_of) {
         match sample.kind.as_str() {
             "Hello" => sample.check_voter::<raft::Hello>(),
             "Introduction" => sample.check_voter::<raft::Introduction>(),
@@ -141,8 +151,8 @@ fn messages_between_voters_keep_the_bytes_of_protocols_6_and_7() {
 }
 
 #[test]
-fn log_entries_of_layouts_3_to_8_keep_their_meaning() {
-    for sample in ["state6.txt", "state8.txt"].into_iter().flat_map(Sample::all_of) {
+fn log_entries_of_layouts_3_to_10_keep_their_meaning() {
+    for sample in ["state6.txt", "state8.txt", "state10.txt"].into_iter().flat_map(Sample::all_of) {
         sample.check_stored::<Entry<TypeConfig>>();
     }
 }
