@@ -11,13 +11,11 @@ from checker import find_violations
 from cluster import BINARIES, Cluster
 from drivers import aio_kafka, confluent, franz, java, kafka_go, kafka_python, sarama
 from member import Member
+from released_client import ReleasedClient
 from steady_producer import SteadyProducer
 from waiting import wait_until
 
-EARLIER = os.environ.get("PALISADE_EARLIER_BIN", "")
 
-
-@pytest.mark.skipif(not EARLIER, reason="PALISADE_EARLIER_BIN is not set")
 @pytest.mark.timeout(600)
 def test_clients_lose_nothing_in_a_rolling_upgrade(tmp_path: Path) -> None:
     def wait_for_progress() -> None:
@@ -27,9 +25,29 @@ def test_clients_lose_nothing_in_a_rolling_upgrade(tmp_path: Path) -> None:
             lambda: all(wanted <= {(r.partition, r.value) for r in m.records} for m in members),
             90,
         )
+        rounds = released.rounds + 2
 
-    with closing(Cluster(tmp_path, Path(EARLIER))) as cluster, ExitStack() as clients:
+        def has_gone_on() -> bool:
+            released.check()
+            return released.rounds >= rounds
+
+        wait_until("the released command goes on", has_gone_on, 90)
+
+    def change_metadata(name: str) -> None:
+        """The commands of both builds create, use and delete a stream, whichever voter leads."""
+        released.run(f"stream create {name}-old")
+        cluster.palisade("stream", "create", f"{name}-new", "--deadline", "25s")
+        released.run(f"produce {name}-new", "old\n")
+        cluster.palisade("produce", f"{name}-old", "--deadline", "25s", stdin="new\n")
+        assert released.run(f"consume {name}-old") == "new\n"
+        assert cluster.palisade("consume", f"{name}-new", "--deadline", "25s") == "old\n"
+        released.run(f"stream delete {name}-new")
+        cluster.palisade("stream", "delete", f"{name}-old", "--deadline", "25s")
+
+    earlier = Path(os.environ["PALISADE_EARLIER_BIN"])
+    with closing(Cluster(tmp_path, earlier)) as cluster, ExitStack() as clients:
         cluster.start_three_brokers()
+        released = clients.enter_context(ReleasedClient(earlier, cluster))
         confluent.create_topic(cluster.bootstrap, "t", 2, replication_factor=3)
         counter = clients.enter_context(Member(java.count, cluster.bootstrap, "t"))
         producer = clients.enter_context(SteadyProducer(cluster.bootstrap, [("t", 1)]))
@@ -48,6 +66,14 @@ def test_clients_lose_nothing_in_a_rolling_upgrade(tmp_path: Path) -> None:
                 process.wait_until_serving()
             wait_until("the majority is held", cluster.has_majority)
             wait_for_progress()
+            change_metadata(process.data.name)
+
+        rounds = list(range(released.rounds))
+        for stream in "plain", "atomic":
+            numbers = [int(line) for line in released.run(f"consume {stream}").split()]
+            assert find_violations(rounds, numbers) == [], stream
+        jobs = released.run(f"queue work jobs --max {len(rounds)} -- cat")
+        assert sorted(int(job) for job in jobs.split()) == rounds
 
         acknowledged = [list(range(len(counter.records))), list(producer.acknowledged["t", 1])]
         log = confluent.read_log(cluster.bootstrap, "t", 2)
