@@ -9,10 +9,11 @@ pub(crate) mod fill;
 mod jobs;
 mod mark;
 mod sources;
+mod waves;
 
 use std::collections::BTreeMap;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
 use palisade_engine::id::StreamName;
 use palisade_sidecar_metadata::state::{GROUPS_SUFFIX, KAFKA_GROUPS_STREAM};
 use tokio::sync::Semaphore;
@@ -68,6 +69,8 @@ struct PlannedStream {
     mark: Mark,
     /// What an interrupted restore has left.
     existing: Option<Existing>,
+    /// The streams with the same number are created together, and opened together.
+    wave: usize,
 }
 
 impl<'a> RestorePlan<'a> {
@@ -101,13 +104,16 @@ impl<'a> RestorePlan<'a> {
             may_be_open = true;
         }
         let mut planned = Vec::new();
-        for saved in streams {
+        // An earlier attempt has opened no wave after one that has a closed stream.
+        let mut closed_wave = None;
+        let waves = waves::of_all(&streams);
+        for (saved, wave) in streams.into_iter().zip(waves) {
             let mark = marks[&saved.name];
             let existing = existing.remove(&saved.name);
             match existing.map(|it| it.mark) {
                 None => {}
                 Some(Some(earlier)) if mark.continues(earlier, saved.queue.is_some()) => {
-                    may_be_open = false;
+                    closed_wave.get_or_insert(wave);
                 }
                 Some(Some(_)) => {
                     return Err(Refused(format!(
@@ -116,13 +122,13 @@ impl<'a> RestorePlan<'a> {
                         saved.name
                     )));
                 }
-                Some(None) if may_be_open => {
+                Some(None) if may_be_open && closed_wave.is_none_or(|closed| closed == wave) => {
                     summary.notes.push(format!("an earlier attempt has finished {}", saved.name));
                     continue;
                 }
                 Some(None) => return Err(stream_exists(&saved.name)),
             }
-            planned.push(PlannedStream { saved, mark, existing });
+            planned.push(PlannedStream { saved, mark, existing, wave });
         }
         Ok(RestorePlan { repository, target, streams: planned, summary })
     }
@@ -169,27 +175,45 @@ impl<'a> RestorePlan<'a> {
         repository.counters.reset();
         repository.counters.set_left(logs.flat_map(|it| &it.objects).map(|it| it.records()));
         let clock = target.clock().await?;
+        let waves: Vec<_> = streams.chunk_by(|one, next| one.wave == next.wave).collect();
         let mut destinations = Vec::new();
-        for PlannedStream { saved, mark, existing } in &streams {
-            destinations.push(target.create(saved, *mark, *existing).await?);
+        for wave in &waves {
+            let mut creations = Vec::new();
+            for PlannedStream { saved, mark, existing, .. } in *wave {
+                creations.push(target.create(saved, *mark, *existing));
+            }
+            destinations.extend(run_wave(creations).await?);
         }
         let large_copies = &Semaphore::new(LARGE_COPIES_MAX);
-        let fills = streams.iter().zip(&destinations).flat_map(|(stream, destinations)| {
-            let logs = stream.saved.partitions.iter().zip(destinations);
-            logs.map(|(saved, destination)| {
-                destination.fill(repository, saved, large_copies, clock)
-            })
-        });
-        let mut have_expired = run_all(fills.collect(), LOGS_AT_ONCE).await?.into_iter();
+        let mut fills = Vec::new();
+        for (stream, destinations) in streams.iter().zip(&destinations) {
+            for (saved, destination) in stream.saved.partitions.iter().zip(destinations) {
+                // The large future of a fill is allocated only when its turn has come.
+                fills.push(async move {
+                    destination.fill(repository, saved, large_copies, clock).await
+                });
+            }
+        }
+        let mut have_expired = run_all(fills, LOGS_AT_ONCE).await?.into_iter();
         if let [_, .., last] = &streams[..] {
             target.remark(&last.saved, last.mark.whole()).await?;
         }
-        for (PlannedStream { saved, .. }, destinations) in streams.iter().zip(destinations) {
-            let expired = have_expired.by_ref().take(destinations.len()).filter(|it| *it).count();
-            summary.notes.extend(target.finish(saved, destinations, expired > 0).await?);
+        let mut destinations = destinations.into_iter();
+        for wave in waves {
+            let mut openings = Vec::new();
+            for (PlannedStream { saved, .. }, logs) in wave.iter().zip(&mut destinations) {
+                let expired = have_expired.by_ref().take(logs.len()).filter(|has| *has).count();
+                openings.push(target.finish(saved, logs, expired > 0));
+            }
+            summary.notes.extend(run_wave(openings).await?.into_iter().flatten());
         }
         Ok(summary)
     }
+}
+
+/// Lets every change of a wave end, even if one fails, so that none is left half done.
+async fn run_wave<T>(changes: Vec<BoxFuture<'_, Result<T>>>) -> Result<Vec<T>> {
+    join_all(changes).await.into_iter().collect()
 }
 
 fn check_new_name(name: &str, streams: usize) -> Result<()> {
