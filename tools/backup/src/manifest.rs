@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use palisade_sidecar_metadata::state::{CompactionConfig, Policy, QueueConfig};
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 use crate::object::Object;
@@ -174,6 +175,14 @@ impl Manifest {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let body = serde_json::to_string(self).expect("all keys are strings");
         format!("{MAGIC} {VERSION} {:08x}\n{body}", crc32fast::hash(body.as_bytes())).into()
+    }
+
+    /// Returns whether `prefix` could be the start of a manifest.
+    pub(crate) fn may_start_with(prefix: &[u8]) -> bool {
+        let rest = prefix.strip_prefix(format!("{MAGIC} {VERSION} ").as_bytes());
+        // The checksum and the line's end come before the body.
+        let Some(body) = rest.and_then(|rest| rest.get(9..)) else { return false };
+        serde_json::from_slice::<IgnoredAny>(body).err().is_none_or(|error| error.is_eof())
     }
 
     pub(crate) fn decode(id: &str, bytes: &[u8]) -> Result<Manifest> {

@@ -13,6 +13,9 @@ use crate::manifest::{self, Manifest};
 use crate::object::{self, Object};
 use crate::progress::Counters;
 
+/// The first read of a manifest has at most this size, and each further one four times as much.
+const MANIFEST_FIRST_READ_BYTES: usize = 16 << 20;
+
 #[derive(Debug)]
 pub(crate) struct Repository {
     pub(crate) store: Arc<dyn ObjectStore>,
@@ -42,8 +45,16 @@ impl Repository {
 
     pub(crate) async fn manifest(&self, id: &str) -> Result<Manifest> {
         let name = Manifest::name_of(id);
-        let bytes = self.store.get(&name).await?;
-        Manifest::decode(id, &bytes.ok_or_else(|| BackupError::bad_object(&name, "is missing"))?)
+        // A manifest has no size limit, so a large file is read only while it looks like one.
+        let mut bytes_max = MANIFEST_FIRST_READ_BYTES;
+        loop {
+            let bytes = self.store.get_prefix(&name, bytes_max).await?;
+            let bytes = bytes.ok_or_else(|| BackupError::bad_object(&name, "is missing"))?;
+            if bytes.len() < bytes_max || !Manifest::may_start_with(&bytes) {
+                return Manifest::decode(id, &bytes);
+            }
+            bytes_max = bytes_max.saturating_mul(4);
+        }
     }
 
     pub(crate) async fn put_manifest(&self, manifest: &Manifest) -> Result<()> {
@@ -70,7 +81,10 @@ impl Repository {
 
     /// Returns the verified content, and its batches.
     pub(crate) async fn load(&self, object: Object) -> Result<(Bytes, Vec<StoredBatch>)> {
-        let content = object.verify(self.store.get(&object.to_string()).await?)?;
+        // One more byte shows that the file is too long.
+        let bytes_max = usize::try_from(object.bytes).unwrap_or(usize::MAX).saturating_add(1);
+        let content =
+            object.verify(self.store.get_prefix(&object.to_string(), bytes_max).await?)?;
         self.counters.add_transferred(object.bytes);
         Ok(content)
     }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::fs::{self, DirBuilder, File};
-use std::io::{self, ErrorKind, IoSlice, Write};
+use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
@@ -63,6 +63,10 @@ impl ObjectStore for Directory {
         self.run("read", name, |path| unless_missing(fs::read(path).map(Bytes::from)))
     }
 
+    fn get_prefix<'a>(&'a self, name: &'a str, bytes_max: usize) -> Request<'a, Option<Bytes>> {
+        self.run("read", name, move |path| unless_missing(read_prefix(path, bytes_max)))
+    }
+
     fn list<'a>(&'a self, folder: &'a str) -> Request<'a, Listing> {
         let prefix = folder.to_owned();
         self.run("list", folder, move |path| {
@@ -86,6 +90,15 @@ impl ObjectStore for Directory {
     fn exists(&self) -> Request<'_, bool> {
         self.run("list", "", Path::try_exists)
     }
+}
+
+fn read_prefix(path: &Path, bytes_max: usize) -> io::Result<Bytes> {
+    let file = File::open(path)?;
+    let file_bytes = usize::try_from(file.metadata()?.len()).unwrap_or(usize::MAX);
+    let mut content = Vec::new();
+    content.try_reserve_exact(file_bytes.min(bytes_max))?;
+    file.take(bytes_max as u64).read_to_end(&mut content)?;
+    Ok(content.into())
 }
 
 fn write_synced(path: &Path, parts: &[Bytes]) -> io::Result<()> {

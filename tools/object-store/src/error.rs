@@ -8,8 +8,8 @@ use std::error::Error;
 pub enum OpenError {
     /// The text is neither a path nor a supported URL.
     #[error(
-        "{url:?} is neither a directory nor s3://BUCKET/PREFIX; put ./ before a directory whose \
-         name has a colon"
+        "{url:?} is neither a local directory nor s3://BUCKET/PREFIX; mount the directory of \
+         another machine first, and put ./ before a local one whose name has a colon"
     )]
     BadUrl {
         /// The text.

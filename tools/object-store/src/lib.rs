@@ -57,6 +57,14 @@ pub trait ObjectStore: Debug + Display + Send + Sync {
     /// Returns an object, or `None` if it does not exist.
     fn get<'a>(&'a self, name: &'a str) -> Request<'a, Option<Bytes>>;
 
+    /// Like [`get`](Self::get), but returns only the first `bytes_max` bytes of a longer object.
+    /// A store should override this, so that a wrong object of any size needs no more memory.
+    fn get_prefix<'a>(&'a self, name: &'a str, bytes_max: usize) -> Request<'a, Option<Bytes>> {
+        Box::pin(async move {
+            Ok(self.get(name).await?.map(|content| content.slice(..content.len().min(bytes_max))))
+        })
+    }
+
     /// Lists a folder. The result shows every request that ended before the call.
     fn list<'a>(&'a self, folder: &'a str) -> Request<'a, Listing>;
 
@@ -97,13 +105,11 @@ pub struct S3Options {
 /// The URL or the credentials cannot be used. Nothing is sent or created yet.
 #[cfg_attr(not(feature = "s3"), expect(unused_variables, reason = "only S3 has options"))]
 pub fn open(url: &str, options: &S3Options) -> Result<Arc<dyn ObjectStore>, OpenError> {
-    // A mistyped URL such as `s3:/bucket` must not become a local directory.
-    let has_scheme =
-        url.split_once(':').is_some_and(|it| it.0.bytes().all(|it| it.is_ascii_alphanumeric()));
-    let has_scheme = has_scheme || url.split_once("://").is_some_and(|it| !it.0.contains('/'));
-    match url.split_once("://").filter(|_| has_scheme) {
-        None if !has_scheme && !url.is_empty() => Ok(Arc::new(Directory::new(url))),
-        Some(("file", path)) if !path.is_empty() => Ok(Arc::new(Directory::new(path))),
+    match url.split_once("://") {
+        _ if !url.is_empty() && !looks_remote(url) => Ok(Arc::new(Directory::new(url))),
+        Some(("file", path)) if !path.is_empty() && !has_host(path) => {
+            Ok(Arc::new(Directory::new(path)))
+        }
         #[cfg(feature = "s3")]
         Some(("s3", location)) => Ok(Arc::new(s3::Bucket::open(location, options)?)),
         #[cfg(not(feature = "s3"))]
@@ -112,12 +118,24 @@ pub fn open(url: &str, options: &S3Options) -> Result<Arc<dyn ObjectStore>, Open
     }
 }
 
+/// Returns whether a text could mean another machine: a URL, even a mistyped one, `HOST:PATH` as for
+/// scp, or a network share. It must not become a local directory.
+fn looks_remote(text: &str) -> bool {
+    let first = text.split('/').next().unwrap_or_default();
+    first.contains(':') || text.starts_with("//") || text.starts_with(r"\\")
+}
+
+/// Returns whether the text after `file://` could start with a host's name.
+fn has_host(path: &str) -> bool {
+    looks_remote(path) || (path.contains('/') && !path.starts_with(['/', '.']))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn mistyped_url_is_not_a_directory() {
+    fn mistyped_url_or_remote_path_is_not_a_directory() {
         let is_refused =
             |url| matches!(open(url, &S3Options::default()), Err(OpenError::BadUrl { .. }));
 
@@ -125,7 +143,20 @@ mod tests {
         {
             assert!(is_refused(url), "{url}");
         }
-        for path in ["backups", "backup-01:30", "./s3:", "/backups/12:00", "file:///a:b"] {
+        for remote in [
+            "backup@vault:/srv/palisade",
+            "vault.example.com:backups",
+            "nas-1:",
+            "10.0.0.5:9000/bucket",
+            "[::1]:/srv",
+            "//vault/share",
+            r"\\vault\share",
+            "file://vault/srv",
+            "file://backup@vault:srv",
+        ] {
+            assert!(is_refused(remote), "{remote}");
+        }
+        for path in ["backups", "a@b", "./s3:", "/backups/12:00", "file:///a:b", "file://./a/b"] {
             assert!(!is_refused(path), "{path}");
         }
     }

@@ -84,13 +84,22 @@ impl ObjectStore for Bucket {
     }
 
     fn get<'a>(&'a self, name: &'a str) -> Request<'a, Option<Bytes>> {
+        self.get_prefix(name, usize::MAX)
+    }
+
+    fn get_prefix<'a>(&'a self, name: &'a str, bytes_max: usize) -> Request<'a, Option<Bytes>> {
         let attempt = move |patience: Patience| async move {
             let mut body = match patience.wait(self.client.get(&name.into())).await? {
                 Err(object_store::Error::NotFound { .. }) => return Ok(None),
                 found => found?.into_stream(),
             };
             let mut parts = Vec::new();
-            while let Some(part) = patience.wait(body.try_next()).await?? {
+            let mut bytes_left = bytes_max;
+            while bytes_left > 0
+                && let Some(mut part) = patience.wait(body.try_next()).await??
+            {
+                part.truncate(bytes_left);
+                bytes_left -= part.len();
                 parts.push(part);
             }
             Ok(Some(parts.concat().into()))

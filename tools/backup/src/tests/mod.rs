@@ -146,6 +146,37 @@ async fn any_damage_is_refused_by_the_name_of_its_object() {
     }
 }
 
+/// The files are sparse, and larger than any memory.
+#[tokio::test]
+async fn huge_file_is_refused_without_being_read_whole() {
+    let it = Fixture::new();
+    it.append("s", 1).await;
+    it.save().await;
+
+    for file in [it.files("batches"), it.files("manifests")].concat() {
+        let intact = fs::read(&file).unwrap();
+        for kept in [0, intact.len() / 2, intact.len()] {
+            fs::write(&file, &intact[..kept]).unwrap();
+            fs::File::options().write(true).open(&file).unwrap().set_len(1 << 40).unwrap();
+
+            let error = it.archive.verify(None).await.unwrap_err();
+
+            assert!(matches!(error, BackupError::BadObject { .. }), "{error:?}");
+        }
+        fs::write(&file, intact).unwrap();
+    }
+}
+
+#[tokio::test]
+async fn manifest_that_takes_several_reads_is_whole() {
+    let it = Fixture::new();
+    let notes = vec!["é".repeat(9 << 20)];
+    let manifest = Manifest { id: "1-Z".to_owned(), notes, ..Manifest::default() };
+    it.archive.repository.put_manifest(&manifest).await.unwrap();
+
+    assert!(it.archive.repository.manifest("1-Z").await.unwrap().notes == manifest.notes);
+}
+
 /// The checksum is corrected, so that the changes reach the parser and the restore.
 #[tokio::test]
 async fn forged_manifest_is_refused_or_restores_the_saved_records() {
