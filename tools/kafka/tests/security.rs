@@ -175,10 +175,10 @@ fn only_an_administrator_changes_topics() {
 }
 
 #[test]
-fn rights_on_topics_and_groups_follow_the_prefixes() {
+fn rights_on_topics_follow_the_names_and_prefixes() {
     let secured = Secured::start();
-    let reader = &mut secured.user("reader", json!({ "consume": ["mi"] }));
-    let writer = &mut secured.user("writer", json!({ "produce": ["mi"] }));
+    let reader = &mut secured.user("reader", json!({ "consume": ["mi*"] }));
+    let writer = &mut secured.user("writer", json!({ "produce": ["mine", "othe"] }));
     let commit = |name: &str| {
         let topic = p::CommitTopic { name: name.into(), partitions: vec![Default::default()] };
         with!(OffsetCommitRequest { group_id: "g", topics: [topic] })
@@ -245,10 +245,88 @@ fn patterns_offsets_and_cluster_apis_follow_the_rights() {
     assert_eq!(codes.map(ErrorCode), [ErrorCode::CLUSTER_AUTHORIZATION_FAILED; 5]);
 }
 
+/// Returns a classic member's first JoinGroup request, which subscribes to `topic`.
+fn classic_join(group: &str, protocol_type: &str, topic: &str) -> p::JoinGroupRequest {
+    let length = u8::try_from(topic.len()).unwrap();
+    let metadata = [&[0, 0, 0, 0, 0, 1, 0, length], topic.as_bytes(), &[0xff; 4]].concat();
+    let protocols = [with!(GroupProtocol { name: "range", metadata: metadata })];
+    with!(JoinGroupRequest {
+        group_id: group,
+        session_timeout_ms: 60_000,
+        protocol_type: protocol_type,
+        protocols: protocols
+    })
+}
+
+fn commit_in_g(topic: &str) -> p::OffsetCommitRequest {
+    let topic = p::CommitTopic { name: topic.into(), partitions: vec![Default::default()] };
+    with!(OffsetCommitRequest { group_id: "g", topics: [topic] })
+}
+
+/// Asserts that every call on the group `g` is refused to a user who may consume only `other`.
+fn assert_kept_out(client: &mut TlsClient) {
+    let group = || m::GroupId("g".into());
+    let describe = m::DescribeGroupsRequest::default().with_groups(vec![group()]);
+    let describe_current =
+        m::ConsumerGroupDescribeRequest::default().with_group_ids(vec![group()]);
+    let leave = m::LeaveGroupRequest::default().with_group_id(group());
+
+    assert_eq!(join(client, "stranger", ".*").0, GROUP);
+    assert!(refuses(client, &classic_join("g", "consumer", "other"), GROUP));
+    assert!(refuses(client, &with!(HeartbeatRequest { group_id: "g" }), GROUP));
+    assert!(refuses(client, &with!(SyncGroupRequest { group_id: "g" }), GROUP));
+    assert!(refuses(client, &commit_in_g("other"), GROUP));
+    assert!(refuses(client, &with!(OffsetFetchRequest { group_id: "g" }), GROUP));
+    assert!(refuses(client, &with!(OffsetDeleteRequest { group_id: "g" }), GROUP));
+    assert_eq!(client.call_in(2, &leave).error_code, GROUP.0);
+    assert_eq!(client.call_in(5, &describe).groups[0].error_code, GROUP.0);
+    assert_eq!(client.call_in(1, &describe_current).groups[0].error_code, GROUP.0);
+    assert_eq!(listed_groups(client), 0);
+}
+
+fn listed_groups(client: &mut TlsClient) -> usize {
+    let list = |client: &mut TlsClient| {
+        let response = client.call(&p::ListGroupsRequest::default());
+        (response.error_code, response.groups.len())
+    };
+    client.until(list).1
+}
+
+#[test]
+fn group_is_protected_by_the_topics_of_its_members() {
+    let secured = Secured::start();
+    let owner = &mut secured.user("owner", json!({ "consume": ["mine"] }));
+    let stranger = &mut secured.user("stranger", json!({ "consume": ["other"] }));
+    let watcher = &mut secured.user("watcher", json!({ "status": true }));
+
+    assert_eq!(join(owner, "m", ".*"), (ErrorCode::NONE, 8));
+
+    assert_kept_out(stranger);
+    assert_eq!([listed_groups(owner), listed_groups(watcher)], [1, 1]);
+    assert!(refuses(stranger, &classic_join("own", "consumer", "mine"), GROUP));
+    assert!(refuses(stranger, &classic_join("workers", "connect", ""), GROUP));
+    assert!(!refuses(stranger, &classic_join("other", "connect", ""), GROUP));
+}
+
+#[test]
+fn group_without_members_is_protected_by_the_topics_of_its_commits() {
+    let secured = Secured::start();
+    let owner = &mut secured.user("owner", json!({ "consume": ["mine"] }));
+    let stranger = &mut secured.user("stranger", json!({ "consume": ["other"] }));
+    let commit = |owner: &mut TlsClient| {
+        (owner.call(&commit_in_g("mine")).topics[0].partitions[0].error_code, ())
+    };
+
+    assert_eq!(owner.until(commit).0, ErrorCode::NONE);
+
+    assert_kept_out(stranger);
+    assert_eq!(join(owner, "m", ".*"), (ErrorCode::NONE, 8));
+}
+
 #[test]
 fn acls_show_the_rights_and_cannot_be_changed() {
     let secured = Secured::start();
-    let mut user = secured.user("app", json!({"produce": ["mi"], "consume": ["*"]}));
+    let mut user = secured.user("app", json!({"produce": ["mi*", "oth"], "consume": ["*"]}));
     let mut member = secured.connect(Some("local"));
     // The numbers are those of the resource type, the pattern type and the operation.
     let filter = |resource_type, name: Option<&'static str>, pattern_type, operation| {
@@ -270,7 +348,7 @@ fn acls_show_the_rights_and_cannot_be_changed() {
         all.collect::<Vec<_>>()
     };
 
-    assert_eq!(found(filter(1, None, 1, 1)), ["2 * 3 [3, 10]", "2 mi 4 [4, 10]", "3 * 3 [3]"]);
+    assert_eq!(found(filter(1, None, 1, 1)), ["2 * 3 [3, 10]", "2 mi 4 [4, 10]", "2 oth 3 [4, 10]", "3 * 3 [3]"]);
     assert_eq!(found(filter(2, Some("mine"), 2, 4)), ["2 mi 4 [4]"]);
     assert_eq!(found(filter(2, Some("other"), 2, 1)), ["2 * 3 [3, 10]"]);
     assert_eq!(found(filter(2, Some("mine"), 3, 1)), [""; 0]);

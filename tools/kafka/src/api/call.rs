@@ -3,16 +3,18 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
+use palisade_engine::groups::CommitOrder;
 use palisade_engine::transactions::coordinator::Requester;
 use palisade_sidecar::security::{AUDIT_TARGET, Action, Permissions};
 
-use crate::cluster::Cluster;
 use crate::cluster::listener::Listener;
+use crate::cluster::{Cluster, topic};
 use crate::consumer_session::ConsumerSession;
 use crate::decompressor::Decompressor;
 use crate::groups::consumer::Subscription;
-use crate::groups::{Client, Groups, find_topics};
+use crate::groups::{Client, Group, GroupName, GroupTopics, Groups, find_topics};
 use crate::lists::each;
 use crate::provisioner::Provisioner;
 use crate::wire::{ErrorCode, Header};
@@ -54,6 +56,60 @@ impl Call<'_> {
             found.topics.retain(|name, _| permissions.check(Action::Consume(name)).is_ok());
             found
         }
+    }
+
+    /// Runs `work` in a group's coordinator, if the caller may use the group.
+    pub(super) async fn use_group<T: Send + 'static>(
+        &self,
+        id: &str,
+        work: impl FnOnce(&mut Group, Duration) -> Result<T, ErrorCode> + Send + 'static,
+    ) -> Result<T, ErrorCode> {
+        let guard = self.guard(id, Action::Administer);
+        self.groups.call(id, move |group, now| guard(group).and_then(|()| work(group, now))).await
+    }
+
+    /// Like [`use_group`](Self::use_group), and also returns the call's place among all calls on
+    /// the group.
+    pub(super) async fn use_group_in_order<T: Send + 'static>(
+        &self,
+        name: &GroupName,
+        work: impl FnOnce(&mut Group, Duration) -> Result<T, ErrorCode> + Send + 'static,
+    ) -> Result<(T, CommitOrder), ErrorCode> {
+        let guard = self.guard(&name.id(), Action::Administer);
+        let guarded = move |group: &mut Group, now| guard(group).and_then(|()| work(group, now));
+        self.groups.coordinators.call_in_order(name, guarded).await
+    }
+
+    /// Like [`use_group`](Self::use_group), but the right to view the status is enough too.
+    pub(super) async fn view_group<T: Send + 'static>(
+        &self,
+        id: &str,
+        inspect: impl FnOnce(&Group) -> Result<T, ErrorCode> + Send + 'static,
+    ) -> Result<T, ErrorCode> {
+        let guard = self.guard(id, Action::ViewStatus);
+        self.groups.call(id, move |group, _| guard(group).and_then(|()| inspect(group))).await
+    }
+
+    /// Returns the check of the caller's rights on a group. It runs in the coordinator, so that no
+    /// member joins between the check and the work. The right `overriding` covers every group.
+    fn guard(
+        &self,
+        id: &str,
+        overriding: Action<'static>,
+    ) -> impl Fn(&Group) -> Result<(), ErrorCode> + Send + use<> {
+        let id = id.to_owned();
+        let permissions = self.peer.permissions.clone();
+        let table = self.cluster.table();
+        move |group: &Group| match permissions.check(overriding) {
+            Ok(()) => Ok(()),
+            Err(_) => group.topics().check(&id, &permissions, |name| topic(&table, name).is_some()),
+        }
+    }
+
+    /// Checks that the caller may use a group that has these topics.
+    pub(super) fn require_group(&self, id: &str, topics: &GroupTopics) -> Result<(), ErrorCode> {
+        let table = self.cluster.table();
+        topics.check(id, &self.peer.permissions, |name| topic(&table, name).is_some())
     }
 
     /// Names the caller to the coordinator of a transactional id.

@@ -37,6 +37,27 @@ pub(super) fn decode<T: Wire>(bytes: &Bytes) -> Option<T> {
     read(version_of(bytes)?).or_else(|| read(0))
 }
 
+/// Returns the topics of a subscription of any version, or `None` if it is none. It copies nothing,
+/// because each request of a member reads the subscriptions of the whole group.
+pub(crate) fn subscribed_topics<'a>(
+    protocol_type: &str,
+    subscription: &'a [u8],
+) -> Option<Vec<&'a str>> {
+    if protocol_type != PROTOCOL_TYPE {
+        return None;
+    }
+    let (count, mut rest) = subscription.get(size_of::<i16>()..)?.split_first_chunk()?;
+    let mut topics = Vec::new();
+    for _ in 0..i32::from_be_bytes(*count) {
+        let (length, after_length) = rest.split_first_chunk()?;
+        let (name, after_name) =
+            after_length.split_at_checked(u16::from_be_bytes(*length).into())?;
+        topics.push(str::from_utf8(name).ok()?);
+        rest = after_name;
+    }
+    Some(topics)
+}
+
 /// Encodes an assignment in the version of the member's `subscription`.
 pub(super) fn encode_assignment(assigned: &Vec<NamedPartitions>, subscription: &[u8]) -> Bytes {
     let version = version_of(subscription).unwrap_or(0);

@@ -3,11 +3,12 @@
 
 mod classic;
 pub(crate) mod consumer;
-mod consumer_protocol;
+pub(crate) mod consumer_protocol;
 mod coordinator;
 mod directory;
 mod expiry;
 mod group;
+mod guard;
 mod name;
 mod offset_cache;
 pub(crate) mod positions;
@@ -30,6 +31,7 @@ use self::consumer::Subscription;
 use self::coordinator::Coordinators;
 pub(crate) use self::coordinator::PARTITIONS;
 pub(crate) use self::group::{Group, Summary};
+pub(crate) use self::guard::GroupTopics;
 pub(crate) use self::name::GroupName;
 use self::positions::{Positions, has_storage};
 use self::usage::Retention;
@@ -180,8 +182,13 @@ impl Groups {
             self.create_coordinators().await.or(Err(ErrorCode::COORDINATOR_NOT_AVAILABLE))?;
         }
         let partitions = self.coordinators.partitions();
-        let own = with_offsets.iter().filter(|it| partitions.contains(&it.partition(PARTITIONS)));
-        let mut groups: BTreeMap<_, _> = own.map(|it| (it.id(), Summary::dormant(""))).collect();
+        let mut groups = BTreeMap::new();
+        for name in &with_offsets {
+            if partitions.contains(&name.partition(PARTITIONS)) {
+                let topics = self.positions.topics_of(name).await;
+                groups.insert(name.id(), Summary::dormant("", topics));
+            }
+        }
         for partition in partitions {
             let listed = self.coordinators.list(partition).await;
             let mut listed = listed.or(Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS))?;

@@ -67,7 +67,7 @@ impl<'a> GroupTable<'a> {
 
     pub(super) fn list(&self) -> Vec<(String, Summary)> {
         let dormant =
-            self.dormant.iter().map(|(name, it)| (name, Summary::dormant(&it.protocol_type)));
+            self.dormant.iter().map(|(name, usage)| (name, Summary::dormant(&usage.protocol_type, usage.topics.clone())));
         let recent = self.groups.iter().map(|(name, group)| (name, group.summary()));
         each(recent.chain(dormant), |(name, summary)| (name.id(), summary))
     }
@@ -104,8 +104,9 @@ impl<'a> GroupTable<'a> {
         let now = self.cluster.now();
         group.tick(now);
         work(&mut group, now);
-        let has_room = group.usage().is_some() || self.dormant.len() < DORMANT_MAX;
-        group.note_use(self.retention().filter(|_| has_room), self.cluster.wall());
+        if group.usage().is_some() || self.dormant.len() < DORMANT_MAX {
+            group.note_use(self.retention(), self.cluster.wall());
+        }
         let outcome = group.take_outcome();
         self.finish(name, group, outcome).await
     }

@@ -1,4 +1,5 @@
-//! When and where Kafka's clients have last used a group. It decides when offsets expire. No I/O.
+//! When and where Kafka's clients have last used a group. It decides when offsets expire, and
+//! whose group it is while it has no members. No I/O.
 //!
 //! Only a commit through the Kafka port starts this record. The offsets of Palisade's own groups,
 //! and those that an earlier release has stored, have none and never expire.
@@ -24,7 +25,8 @@ impl Retention {
 /// Its fields are a stored format.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Usage {
-    /// The group was not used after this time since 1970.
+    /// The group was not used after this time since 1970. After a use without a retention it is
+    /// `Duration::MAX`, because no checksums were taken in time for a later retention.
     unused_since: Duration,
     /// The topics in which it has committed.
     pub(super) topics: BTreeSet<String>,
@@ -41,16 +43,17 @@ impl Usage {
     pub(super) fn renew(
         &mut self,
         topics: Vec<String>,
-        retention: Retention,
+        retention: Option<Retention>,
         wall: Duration,
     ) -> bool {
         let known = self.topics.len();
         self.topics.extend(topics);
         let is_changed = self.checksums.take().is_some()
             || wall > self.unused_since
+            || retention.is_none() != (self.unused_since == Duration::MAX)
             || self.topics.len() > known;
         if is_changed {
-            self.unused_since = wall + retention.precision();
+            self.unused_since = retention.map_or(Duration::MAX, |kept| wall + kept.precision());
         }
         is_changed
     }
@@ -73,7 +76,7 @@ mod tests {
         let retention = Retention(at(80));
 
         assert_eq!(
-            [1, 11].map(|now| usage.renew(vec!["t".into()], retention, at(now))),
+            [1, 11].map(|now| usage.renew(vec!["t".into()], Some(retention), at(now))),
             [true, false]
         );
         assert_eq!([20, 21].map(|now| usage.is_due(retention, at(now))), [false, true]);
@@ -81,6 +84,20 @@ mod tests {
 
         assert_eq!([90, 91].map(|now| usage.is_due(retention, at(now))), [false, true]);
         assert_eq!(postcard::to_stdvec(&usage).unwrap(), b"\x0b\0\x01\x01t\x01\x01\x01t\x07");
-        assert!(usage.renew(Vec::new(), retention, at(90)) && !usage.is_due(retention, at(91)));
+        assert!(usage.renew(Vec::new(), Some(retention), at(90)) && !usage.is_due(retention, at(91)));
+    }
+
+    #[test]
+    fn use_without_a_retention_expires_only_after_a_use_with_one() {
+        let at = Duration::from_secs;
+        let mut usage = Usage::default();
+        let retention = Retention(at(80));
+
+        let changes = [1, 2].map(|now| usage.renew(vec!["t".into()], None, at(now)));
+
+        assert_eq!(changes, [true, false]);
+        assert!(!usage.is_due(retention, at(1000)));
+        assert!(usage.renew(Vec::new(), Some(retention), at(1000)));
+        assert!(usage.is_due(retention, at(1020)));
     }
 }

@@ -95,10 +95,10 @@ fn failed(id: &str, failure: &Failure) -> DescribedGroup {
 async fn describe(call: &Call<'_>, id: &str) -> Result<DescribedGroup, Failure> {
     let group_id = id.to_owned();
     let table = call.cluster.table();
-    let inspect = move |group: &mut Group, _| {
+    let inspect = move |group: &Group| {
         // After this error, clients ask for a classic group.
         let consumers = group.consumer().ok_or(ErrorCode::GROUP_ID_NOT_FOUND)?;
-        let described = DescribedGroup {
+        Ok(DescribedGroup {
             group_id,
             group_state: consumers.state_name().to_owned(),
             group_epoch: consumers.epoch(),
@@ -106,12 +106,9 @@ async fn describe(call: &Call<'_>, id: &str) -> Result<DescribedGroup, Failure> 
             assignor_name: consumers.assignor().name().to_owned(),
             members: each(consumers.members(), |(id, member)| describe_member(&table, id, member)),
             ..Default::default()
-        };
-        Ok((described, group.subscribed_topics()?))
+        })
     };
-    let (described, topics) = call.groups.call(id, inspect).await?;
-    topics.iter().try_for_each(|name| call.require_or_view(Action::Describe(name)))?;
-    Ok(described)
+    Ok(call.view_group(id, inspect).await?)
 }
 
 fn describe_member(table: &RoutingTable, id: &str, member: &Member) -> DescribedMember {

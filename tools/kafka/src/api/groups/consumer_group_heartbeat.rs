@@ -116,7 +116,7 @@ impl Handler for ConsumerGroupHeartbeatRequest {
         let find = move |names| find_topics(&table, names, Vec::new());
         let apply =
             move |group: &mut Group, now| Ok(group.consumer_heartbeat(&heartbeat, &find, now));
-        let standing = call.groups.call(&self.group_id, apply).await??;
+        let standing = call.use_group(&self.group_id, apply).await??;
 
         let interval = if standing.is_reconciling { RECONCILING_INTERVAL } else { INTERVAL };
         let interval = interval.min(call.cluster.config.session_timeout / 3);
@@ -177,7 +177,7 @@ impl ConsumerGroupHeartbeatRequest {
             let member = group.consumer().and_then(|group| group.members().get(&id));
             Ok(member.map(|it| it.stored.subscription.clone()).unwrap_or_default())
         };
-        call.groups.call(&self.group_id, stored).await
+        call.use_group(&self.group_id, stored).await
     }
 
     /// Finds the member's topics again, with the rights that it has now. That may take a while, so
@@ -225,7 +225,7 @@ impl ConsumerGroupHeartbeatRequest {
             let patterns = patterns.filter(|it| !it.is_empty() && !topics.is_empty());
             Ok((patterns.cloned().collect::<BTreeSet<_>>(), topics))
         };
-        let (patterns, topics) = call.groups.call(&self.group_id, inspect).await?;
+        let (patterns, topics) = call.use_group(&self.group_id, inspect).await?;
         for text in patterns.into_iter().take(SHARED_PATTERNS_MAX) {
             let pattern = TopicPattern::new(&text)?;
             let matched = matches.entry(text).or_default();

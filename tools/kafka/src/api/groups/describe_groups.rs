@@ -77,8 +77,8 @@ fn failed(id: &str, failure: &Failure) -> DescribedGroup {
 
 async fn describe(call: &Call<'_>, id: &str) -> Result<DescribedGroup, Failure> {
     let inspect =
-        |it: &mut Group, _| Ok((it.exists(), it.consumer().is_some(), it.describe_classic()));
-    let (exists, is_consumer, mut described) = call.groups.call(id, inspect).await?;
+        |group: &Group| Ok((group.exists(), group.consumer().is_some(), group.describe_classic()));
+    let (exists, is_consumer, mut described) = call.view_group(id, inspect).await?;
     let is_classic = exists && !is_consumer;
     if !exists && call.groups.has_offsets(id).await? {
         "Empty".clone_into(&mut described.group_state);

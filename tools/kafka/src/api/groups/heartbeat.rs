@@ -42,7 +42,7 @@ impl Handler for HeartbeatRequest {
             let instance_id = group_instance_id.as_deref();
             group.classic_heartbeat(Caller { member_id, instance_id, generation }, &find, now)
         };
-        call.groups.call(&group_id, heartbeat).await?;
+        call.use_group(&group_id, heartbeat).await?;
         Ok(HeartbeatResponse::default())
     }
 }

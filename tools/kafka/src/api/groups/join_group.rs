@@ -1,10 +1,13 @@
 //! JoinGroup: the first phase of a classic rebalance. It waits for the other members.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use palisade_sidecar::security::Action;
 
 use crate::api::{Call, Handler};
-use crate::groups::Group;
+use crate::groups::consumer_protocol::subscribed_topics;
+use crate::groups::{Group, GroupTopics};
 use crate::wire::{ErrorCode, Failure, api, messages};
 
 /// From this version on, a new member first only gets its id.
@@ -51,7 +54,13 @@ messages! {
 
 impl Handler for JoinGroupRequest {
     fn authorize(&self, call: &Call<'_>) -> Result<(), ErrorCode> {
-        call.require(Action::JoinGroup)
+        call.require(Action::JoinGroup)?;
+        self.protocols.iter().try_for_each(|protocol| {
+            let subscribed = subscribed_topics(&self.protocol_type, &protocol.metadata);
+            let subscribed = subscribed.map(|names| names.into_iter().map(str::to_owned).collect());
+            let topics = GroupTopics { subscribed, committed: BTreeSet::new() };
+            call.require_group(&self.group_id, &topics)
+        })
     }
 
     fn refuse(&self, failure: &Failure) -> JoinGroupResponse {
@@ -72,7 +81,7 @@ impl Handler for JoinGroupRequest {
         client.can_skip_assignment = call.header.version >= SKIP_ASSIGNMENT_SINCE;
         let find = call.topic_finder();
         let join = move |group: &mut Group, now| group.join_classic(request, client, &find, now);
-        let waiting = call.groups.call(&self.group_id, join).await?;
+        let waiting = call.use_group(&self.group_id, join).await?;
         // A coordinator that loses its partition drops the requests that wait for it.
         Ok(waiting.await.or(Err(ErrorCode::NOT_COORDINATOR))?)
     }

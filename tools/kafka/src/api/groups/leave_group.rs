@@ -60,7 +60,7 @@ impl Handler for LeaveGroupRequest {
             };
             Ok(members.into_iter().map(leave).collect())
         };
-        let members = call.groups.call(&group_id, leave).await?;
+        let members = call.use_group(&group_id, leave).await?;
         Ok(LeaveGroupResponse { members, ..Default::default() })
     }
 }

@@ -42,6 +42,9 @@ impl Handler for ListGroupsRequest {
 
     async fn answer(&self, call: &Call<'_>) -> Result<ListGroupsResponse, Failure> {
         let mut groups = call.groups.list().await?;
+        if !call.may(Action::ViewStatus) {
+            groups.retain(|id, group| call.require_group(id, &group.topics).is_ok());
+        }
         let has_state = filter(&self.states_filter);
         let has_type = filter(&self.types_filter);
         groups.retain(|_, group| has_state(group.state) && has_type(group.protocol));

@@ -55,9 +55,11 @@ impl Handler for OffsetDeleteRequest {
     async fn answer(&self, call: &Call<'_>) -> Result<OffsetDeleteResponse, Failure> {
         let groups = call.groups;
         let name = GroupName::of(&self.group_id)?;
-        let inspect = |group: &mut Group, _| Ok((group.exists(), group.subscribed_topics()?));
+        let inspect = |group: &mut Group, _| {
+            Ok((group.exists(), group.subscribed_topics().ok_or(ErrorCode::NON_EMPTY_GROUP)?))
+        };
         let ((exists, subscribed), order) =
-            groups.coordinators.call_in_order(&name, inspect).await?;
+            call.use_group_in_order(&name, inspect).await?;
         if !exists && !groups.has_offsets(&self.group_id).await? {
             return Err(ErrorCode::GROUP_ID_NOT_FOUND.into());
         }

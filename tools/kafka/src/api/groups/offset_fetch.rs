@@ -122,8 +122,8 @@ async fn fetch(
 ) -> CommittedGroup {
     let session = &call.peer.session;
     let loading = async {
+        call.view_group(id, |_| Ok(())).await?;
         let mut names = if let Some(topics) = topics {
-            call.groups.call(id, |_, _| Ok(())).await?;
             distinct(topics.iter().map(|it| it.name.clone()))
         } else {
             session.note_all_offsets_fetched(&call.cluster.table());

@@ -54,7 +54,7 @@ impl Handler for SyncGroupRequest {
     async fn answer(&self, call: &Call<'_>) -> Result<SyncGroupResponse, Failure> {
         let request = self.clone();
         let sync = |group: &mut Group, now| group.sync_classic(request, now);
-        let waiting = call.groups.call(&self.group_id, sync).await?;
+        let waiting = call.use_group(&self.group_id, sync).await?;
         // A coordinator that loses its partition drops the requests that wait for it.
         Ok(waiting.await.or(Err(ErrorCode::NOT_COORDINATOR))?)
     }

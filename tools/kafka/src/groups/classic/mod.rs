@@ -13,14 +13,14 @@ use tokio::sync::oneshot::{self, Receiver, Sender};
 
 use self::member::Member;
 pub(super) use self::member::{new_member_id, rebalance_timeout_ms};
-use super::consumer_protocol::PROTOCOL_TYPE;
+use super::consumer_protocol::subscribed_topics;
 use super::record::{StoredGroup, StoredMember};
 use super::{Caller, Client, EMPTY_RETENTION, MEMBERS_MAX};
 use crate::api::describe_groups::{DescribedGroup, DescribedMember};
 use crate::api::join_group::{JoinGroupRequest, JoinGroupResponse, JoinedMember};
 use crate::api::sync_group::{SyncGroupRequest, SyncGroupResponse};
 use crate::cluster::millis;
-use crate::wire::{Decoder, ErrorCode};
+use crate::wire::ErrorCode;
 
 const SESSION_TIMEOUTS_MS: RangeInclusive<i32> = 1_000..=1_800_000;
 const PROTOCOLS_MAX: usize = 32;
@@ -130,15 +130,12 @@ impl ClassicGroup {
 
     /// A consumer's subscription starts with a version and its topics. The members of any other
     /// kind of group might use any topic.
-    pub(crate) fn subscribed_topics(&self) -> Result<BTreeSet<String>, ErrorCode> {
+    pub(crate) fn subscribed_topics(&self) -> Option<BTreeSet<&str>> {
         let mut topics = BTreeSet::new();
         for protocol in self.members.values().flat_map(|member| &member.stored.protocols) {
-            let mut decoder = Decoder::new(protocol.metadata.clone(), 0);
-            let listed = decoder.read::<i16>().and_then(|_version| decoder.read::<Vec<String>>());
-            let listed = listed.ok().filter(|_| self.protocol_type == PROTOCOL_TYPE);
-            topics.extend(listed.ok_or(ErrorCode::NON_EMPTY_GROUP)?);
+            topics.extend(subscribed_topics(&self.protocol_type, &protocol.metadata)?);
         }
-        Ok(topics)
+        Some(topics)
     }
 
     pub(crate) fn join(

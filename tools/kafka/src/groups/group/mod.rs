@@ -12,6 +12,7 @@ use super::consumer::{
     TopicPartition, conversion,
 };
 use super::consumer_protocol::PROTOCOL_TYPE;
+use super::guard::GroupTopics;
 use super::record::Record;
 use super::usage::{Retention, Usage};
 use super::{CLASSIC, CONSUMER, Caller, Client};
@@ -48,14 +49,16 @@ pub(crate) struct Summary {
     pub(crate) protocol: &'static str,
     pub(crate) protocol_type: String,
     pub(crate) state: &'static str,
+    pub(crate) topics: GroupTopics,
     /// Whether the coordinator has only the group's usage.
     pub(super) is_dormant: bool,
 }
 
 impl Summary {
-    pub(super) fn dormant(protocol_type: &str) -> Summary {
+    pub(super) fn dormant(protocol_type: &str, committed: BTreeSet<String>) -> Summary {
         let protocol_type = protocol_type.to_owned();
-        Summary { protocol: CLASSIC, protocol_type, state: "Empty", is_dormant: true }
+        let topics = GroupTopics::without_members(committed);
+        Summary { protocol: CLASSIC, protocol_type, state: "Empty", topics, is_dormant: true }
     }
 }
 
@@ -128,6 +131,7 @@ impl Group {
             protocol,
             protocol_type: self.protocol_type().to_owned(),
             state,
+            topics: self.topics(),
             is_dormant: false,
         }
     }
@@ -268,13 +272,20 @@ impl Group {
         self.must_confirm = true;
     }
 
-    pub(crate) fn subscribed_topics(&self) -> Result<BTreeSet<String>, ErrorCode> {
+    /// Returns `None` if the members are no consumers.
+    pub(crate) fn subscribed_topics(&self) -> Option<BTreeSet<String>> {
         let mut topics = self.classic.subscribed_topics()?;
         for member in self.consumer.members().values() {
             let subscription = &member.stored.subscription;
-            topics.extend(subscription.names.iter().chain(subscription.topics.keys()).cloned());
+            let names = subscription.names.iter().chain(subscription.topics.keys());
+            topics.extend(names.map(String::as_str));
         }
-        Ok(topics)
+        Some(topics.into_iter().map(str::to_owned).collect())
+    }
+
+    pub(crate) fn topics(&self) -> GroupTopics {
+        let committed = self.usage().map(|usage| usage.topics.clone()).unwrap_or_default();
+        GroupTopics { subscribed: self.subscribed_topics(), committed }
     }
 
     /// Returns whether the group existed.
@@ -310,10 +321,9 @@ impl Group {
         self.usage = usage;
     }
 
-    /// Records a commit, or that the group has members. Without a retention it keeps no record.
+    /// Records a commit, or that the group has members.
     pub(super) fn note_use(&mut self, retention: Option<Retention>, wall: Duration) {
         let topics = std::mem::take(&mut self.committed);
-        let Some(retention) = retention else { return self.set_usage(None) };
         if !topics.is_empty() || (self.usage.is_some() && self.has_members()) {
             let protocol_type = self.has_members().then(|| self.protocol_type().to_owned());
             let usage = self.usage.get_or_insert_default();
