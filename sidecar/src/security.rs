@@ -5,6 +5,9 @@
 //! [`AdminClient::change_user`](crate::admin::AdminClient::change_user). A broker that serves its
 //! own protocol checks its clients with [`NodeAgent::access`](crate::NodeAgent::access).
 //!
+//! A member that listens off loopback starts only if it requires credentials, or with
+//! [`Security::allow_anonymous`].
+//!
 //! ```no_run
 //! use palisade_sidecar::client::{DataClient, DataClientConfig};
 //! use palisade_sidecar::security::{Credentials, Tls, TlsFiles, TlsMode};
@@ -22,6 +25,6 @@
 pub use palisade_engine::io::tls::{MEMBER_UNIT, PeerIdentity, Tls, TlsError, TlsFiles, TlsMode};
 #[doc(inline)]
 pub use palisade_sidecar_metadata::security::{
-    AUDIT_TARGET, Access, AccessError, Action, Caller, Credentials, Permissions, Rights,
+    AUDIT_TARGET, Access, AccessError, Action, Caller, Credentials, OpenPortError, Permissions, Rights,
     ScramExchange, ScramHash, Security, Token, TokenError, USERS_MAX, User, UserChange, Verifier,
 };

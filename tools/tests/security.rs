@@ -5,5 +5,6 @@ mod certificates;
 mod clients;
 mod members;
 mod pki;
+mod refused_starts;
 mod secured;
 mod slow_handshakes;

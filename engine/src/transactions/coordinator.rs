@@ -90,12 +90,13 @@ impl Coordinator {
     }
 
     /// Fences the id's previous producer, and ends its transaction. See `Record::restart` for
-    /// `own`.
+    /// `own`. The requester takes over the id of another user for whom `is_deleted` holds.
     pub async fn start_producer(
         &self,
         requester: Requester,
         timeout: Duration,
         own: Option<Session>,
+        is_deleted: impl FnOnce(&str) -> bool + Send + 'static,
     ) -> Result<(Session, Delivery), TransactionError> {
         if !(1..=ID_BYTES_MAX).contains(&requester.name.len()) {
             return Err(TransactionError::BadId);
@@ -103,11 +104,19 @@ impl Coordinator {
         if !(Duration::from_millis(1)..=TIMEOUT_MAX).contains(&timeout) {
             return Err(TransactionError::BadTimeout);
         }
-        let user = requester.user.clone().unwrap_or_default();
-        self.change(requester, move |record, _, moment| {
+        let Requester { name, user } = requester;
+        self.change(Requester { name, user: None }, move |record, _, moment| {
+            if let (Some(record), Some(user)) = (record.as_mut(), &user)
+                && record.user != *user
+            {
+                if !is_deleted(&record.user) {
+                    return Err(TransactionError::OtherUser);
+                }
+                record.user.clone_from(user);
+            }
             let record = match record {
                 Some(record) => record.restart(own, timeout, moment).map(|()| record)?,
-                none => none.insert(Record::new(user, timeout, moment)),
+                none => none.insert(Record::new(user.unwrap_or_default(), timeout, moment)),
             };
             Ok((record.session, Vec::new()))
         })

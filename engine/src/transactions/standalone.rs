@@ -121,7 +121,7 @@ impl Transactions {
     ) -> Result<TransactionalProducer, TransactionError> {
         let requester = Requester { name: name.to_owned(), user: None };
         let (session, previous) =
-            self.coordinator.start_producer(requester.clone(), timeout, None).await?;
+            self.coordinator.start_producer(requester.clone(), timeout, None, |_| false).await?;
         previous.wait_for_previous().await?;
         Ok(TransactionalProducer::new(self.clone(), requester, session))
     }

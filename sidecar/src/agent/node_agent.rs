@@ -13,7 +13,7 @@ use palisade_sidecar_metadata::host::net::DetachedListener;
 use palisade_sidecar_metadata::host::task::{Thread, spawn_blocking};
 use palisade_sidecar_metadata::net::descriptors::Descriptors;
 use palisade_sidecar_metadata::security::Access;
-use palisade_sidecar_metadata::state::name::check_node_name;
+use palisade_sidecar_metadata::state::name::{check_address, check_node_name};
 use palisade_sidecar_metadata::state::{LabelChange, LabelTarget};
 use palisade_sidecar_metadata::status::Majority;
 use palisade_sidecar_metadata::status::node::NodeStatus;
@@ -126,12 +126,43 @@ impl NodeAgent {
     ///
     /// # Errors
     ///
-    /// As [`start`](Self::start). [`NodeError::Config`]: an advertised address is not `host:port`.
+    /// As [`start`](Self::start). [`NodeError::Config`]: see [`check`](Self::check).
     pub async fn start_with(
         config: NodeConfig,
         options: NodeOptions,
     ) -> Result<NodeAgent, NodeError> {
         NodeAgent::start_boxed(config, options).await
+    }
+
+    /// Checks the settings as a start does, and changes nothing.
+    ///
+    /// # Errors
+    ///
+    /// [`NodeError::Config`]: a name or an advertised address is invalid, the certificate is for
+    /// another name, no voter is named, or a port would be open to other machines.
+    pub fn check(config: &NodeConfig, options: &NodeOptions) -> Result<(), NodeError> {
+        let invalid = |what: String| NodeError::Config { what };
+        let check_name = |flag: &str, name: &str| {
+            check_node_name(name).map_err(|why| invalid(format!("{flag}: {why}")))
+        };
+        check_name("--name", &config.name)?;
+        let host = options.host.as_deref().unwrap_or_default();
+        for (flag, name) in [("--rack", config.rack.as_str()), ("--host", host)] {
+            if !name.is_empty() {
+                check_name(flag, name)?;
+            }
+        }
+        for address in [&options.advertise, &options.advertise_admin].into_iter().flatten() {
+            check_address(address).map_err(|refusal| invalid(refusal.to_string()))?;
+        }
+        options.security.check_own_name(&config.name).map_err(invalid)?;
+        if config.sidecars.is_empty() {
+            return Err(invalid("no voter is configured; name at least one".to_owned()));
+        }
+        for port in [config.listen, config.admin_listen].iter().chain(&options.other_ports) {
+            options.security.check_port(*port).map_err(|error| invalid(error.to_string()))?;
+        }
+        Ok(())
     }
 
     /// Boxes the future, so that it is compiled here and not in every crate that polls it.
@@ -147,7 +178,7 @@ impl NodeAgent {
         config: NodeConfig,
         options: NodeOptions,
     ) -> Result<NodeAgent, NodeError> {
-        check(&config, &options)?;
+        NodeAgent::check(&config, &options)?;
         let own_labels = own_labels(&config, &options)?;
         let directory = config.data_directory.clone();
         let name = config.name.clone();
@@ -436,29 +467,6 @@ fn bind_admin(address: SocketAddr) -> Result<(SocketAddr, DetachedListener), Nod
 
 fn cannot_listen(address: SocketAddr, error: &std::io::Error) -> NodeError {
     NodeError::Listen { address, reason: error.to_string() }
-}
-
-fn check(config: &NodeConfig, options: &NodeOptions) -> Result<(), NodeError> {
-    if let Some(Err(why)) = options.host.as_deref().filter(|it| !it.is_empty()).map(check_node_name)
-    {
-        return Err(NodeError::Config { what: format!("host: {why}") });
-    }
-    for address in [&options.advertise, &options.advertise_admin].into_iter().flatten() {
-        let checked = palisade_sidecar_metadata::state::name::check_address(address);
-        checked.map_err(|refusal| NodeError::Config { what: refusal.to_string() })?;
-    }
-    options.security.check_own_name(&config.name).map_err(|what| NodeError::Config { what })?;
-    if config.sidecars.is_empty() {
-        let what = "no voter is configured; name at least one".to_owned();
-        return Err(NodeError::Config { what });
-    }
-    if config.name.is_empty()
-        || config.name.len() > palisade_sidecar_metadata::wire::hello::NAME_BYTES_MAX
-    {
-        let what = format!("the node name {:?} is empty or too long", config.name);
-        return Err(NodeError::Config { what });
-    }
-    Ok(())
 }
 
 /// Returns the change that stores the node's configured labels.

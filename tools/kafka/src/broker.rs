@@ -8,6 +8,7 @@ use std::time::Duration;
 use palisade_engine::error::SpawnError;
 use palisade_engine::io::transport::TransportError;
 use palisade_sidecar::NodeAgent;
+use palisade_sidecar::security::OpenPortError;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -86,6 +87,8 @@ pub enum StartError {
     Listen(#[from] TransportError),
     #[error("cannot run on the node's shards: {0}")]
     Spawn(#[from] SpawnError),
+    #[error(transparent)]
+    OpenPort(#[from] OpenPortError),
     #[error("the node has stopped")]
     NodeStopped,
     #[error("the listener name {0:?} is repeated, or is not 1 to 32 of the characters a-z 0-9 -")]
@@ -105,9 +108,13 @@ impl Broker {
     ///
     /// # Errors
     ///
-    /// [`StartError`]: a setting is invalid, an address is in use, or the node has stopped.
+    /// [`StartError`]: a setting is invalid, an address is in use, a port would be open to other
+    /// machines, or the node has stopped.
     pub async fn start(node: &NodeAgent, config: BrokerConfig) -> Result<Broker, StartError> {
         config.check()?;
+        for port in config.listeners.iter().map(|listener| listener.listen).chain([config.listen]) {
+            node.access().security().check_port(port)?;
+        }
         let metrics = Arc::new(Metrics::new(api::SERVED, &[groups::CLASSIC, groups::CONSUMER]));
         node.add_metrics(&metrics);
         let cluster =

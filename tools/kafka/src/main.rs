@@ -94,8 +94,8 @@ async fn run(
         Err(error) => error.into(),
     };
     let addresses = [config.listen].into_iter().chain(config.listeners.iter().map(|it| it.listen));
-    let ports: Vec<_> = addresses.map(|address| ("Kafka port", address)).collect();
-    node::run_with_ports(node, &ports, json, serve).await
+    let ports: Vec<_> = addresses.collect();
+    node::run_with(node, &ports, json, serve).await
 }
 
 /// The file has the keys of `palisade node run`, and those that start with `kafka-`.

@@ -62,7 +62,7 @@ pub struct SidecarRunArgs {
     /// voter waits for `palisade voter add`. The flag can stay set afterwards.
     #[arg(long, env = "PALISADE_JOIN")]
     pub join: bool,
-    /// The rack, zone or host that this voter runs in.
+    /// The rack, zone or host that this voter runs in: up to 63 letters, digits or `._-`.
     #[arg(long, env = "PALISADE_FAILURE_DOMAIN", value_name = "F")]
     pub failure_domain: Option<String>,
     /// The preset for timeouts and intervals. Use the same one on all voters and nodes.
@@ -94,7 +94,8 @@ pub struct SidecarRunArgs {
         help_heading = "Security"
     )]
     pub tls_mode: Option<Mode>,
-    /// Give every client all rights, with or without credentials.
+    /// Give every client all rights, with or without credentials. A port off loopback needs this
+    /// flag, unless it requires TLS.
     #[arg(long, env = "PALISADE_ALLOW_ANONYMOUS", help_heading = "Security")]
     pub allow_anonymous: bool,
     /// The time limit for a graceful shutdown [default: 20s].
@@ -228,7 +229,8 @@ pub struct NodeRunArgs {
         help_heading = "Security"
     )]
     pub tls_mode: Option<Mode>,
-    /// Give every client all rights, with or without credentials.
+    /// Give every client all rights, with or without credentials. A port off loopback needs this
+    /// flag, unless it requires TLS.
     #[arg(long, env = "PALISADE_ALLOW_ANONYMOUS", help_heading = "Security")]
     pub allow_anonymous: bool,
     /// The time limit for a graceful shutdown [default: 20s].

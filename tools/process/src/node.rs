@@ -14,7 +14,7 @@ use crate::advertised::{advertised, advertised_admin};
 use crate::args::{Io, NodeRunArgs, SidecarRunArgs};
 use crate::inner_voter::InnerVoter;
 use crate::outcome::{self, Outcome, Refusal, UsageError};
-use crate::security::{admin_url, warn_if_open};
+use crate::security::admin_url;
 use crate::signals::{StopSignals, end_with_parent, ignore_harmless_signals};
 use crate::timings::timings_of;
 use crate::{configuration, cores, required, sidecar};
@@ -27,25 +27,14 @@ const RESTART_PAUSE_MIN: Duration = Duration::from_secs(60);
 
 /// Runs a node until a signal arrives or the node fails.
 pub async fn run(args: NodeRunArgs, json: bool) -> anyhow::Result<Outcome> {
-    run_with(args, None, json, async |_node| std::future::pending().await).await
+    run_with(args, &[], json, async |_node| std::future::pending().await).await
 }
 
 /// Like [`run`], and runs `serve` beside the node. `serve` starts again if the node does, is
-/// dropped before the node stops, and ends the process if it returns. `port` has the name and the
-/// address of the port that it opens.
+/// dropped before the node stops, and ends the process if it returns. It opens the `ports`.
 pub async fn run_with(
     args: NodeRunArgs,
-    port: Option<(&str, SocketAddr)>,
-    json: bool,
-    serve: impl AsyncFn(&NodeAgent) -> anyhow::Error,
-) -> anyhow::Result<Outcome> {
-    run_with_ports(args, port.as_slice(), json, serve).await
-}
-
-/// Like [`run_with`], for a program that opens several ports.
-pub async fn run_with_ports(
-    args: NodeRunArgs,
-    ports: &[(&str, SocketAddr)],
+    ports: &[SocketAddr],
     json: bool,
     serve: impl AsyncFn(&NodeAgent) -> anyhow::Error,
 ) -> anyhow::Result<Outcome> {
@@ -62,12 +51,10 @@ pub async fn run_with_ports(
     let own_voter = voter_of(&args, &security)?;
     let (config, mut options) = config_of(args)?;
     let name = config.name.clone();
-    let own = [("data port", config.listen), ("admin API", config.admin_listen)];
-    for (what, address) in ports.iter().copied().chain(own) {
-        warn_if_open(what, address, &security);
-    }
     options.security = security;
-    options.other_ports.extend(ports.iter().map(|(_, address)| *address));
+    options.other_ports.extend(ports);
+    // The voter must not form a cluster for a node that cannot start.
+    NodeAgent::check(&config, &options).map_err(|error| UsageError(error.to_string()))?;
     let mut voter = match own_voter {
         Some((config, options)) => {
             Some(InnerVoter::start(config, options, json).await.map_err(explain_voter_error)?)

@@ -40,11 +40,14 @@ pub(crate) struct MemberSettings<'a> {
 
 impl MemberSettings<'_> {
     pub(crate) fn load(&self) -> anyhow::Result<Security> {
+        let security = self.load_tls()?.map(Security::new).unwrap_or_default();
+        Ok(if self.allows_anonymous { security.allow_anonymous() } else { security })
+    }
+
+    fn load_tls(&self) -> anyhow::Result<Option<Tls>> {
         let files = match self.files {
             [Some(ca), Some(cert), Some(key)] => TlsFiles::new(ca).with_certificate(cert, key),
-            [None, None, None] if self.mode.is_none() && !self.allows_anonymous => {
-                return Ok(Security::default());
-            }
+            [None, None, None] if self.mode.is_none() => return Ok(None),
             _ => {
                 let what = "TLS needs all of --tls-ca, --tls-cert and --tls-key, but a flag, a \
                             PALISADE_ variable or the configuration file sets only a part of it";
@@ -56,13 +59,12 @@ impl MemberSettings<'_> {
             Some(Mode::Prefer) => TlsMode::Prefer,
             Some(Mode::Require) | None => TlsMode::Require,
         };
-        let security = match Tls::load(files, mode) {
-            Ok(tls) => Security::new(tls),
+        match Tls::load(files, mode) {
+            Ok(tls) => Ok(Some(tls)),
             // A certificate agent may write the files later, so a supervisor should try again.
-            Err(error @ TlsError::Read { .. }) => return Err(error.into()),
-            Err(error) => return Err(UsageError(error.to_string()).into()),
-        };
-        Ok(if self.allows_anonymous { security.allow_anonymous() } else { security })
+            Err(error @ TlsError::Read { .. }) => Err(error.into()),
+            Err(error) => Err(UsageError(error.to_string()).into()),
+        }
     }
 }
 
@@ -142,18 +144,6 @@ fn read_token(path: &Path) -> anyhow::Result<Token> {
 
 fn parse_token(text: &str, source: &str) -> Result<Token, UsageError> {
     text.parse().map_err(|error| UsageError(format!("{source}: {error}")))
-}
-
-/// Warns about a port that other machines can use without credentials.
-pub fn warn_if_open(what: &str, address: SocketAddr, security: &Security) {
-    if security.is_open_at(address) {
-        let lacks = if security.requires_tls() { "" } else { " or encryption" };
-        print_to_stderr!(
-            "palisade: WARNING: the {what} listens on {address}, where other machines may reach \
-             it. It has no authentication{lacks}, so anyone who can connect has full access. See \
-             --tls-cert and --tls-mode."
-        );
-    }
 }
 
 /// Returns the URL of a member's admin API.

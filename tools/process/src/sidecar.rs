@@ -10,7 +10,7 @@ use palisade_sidecar::{StartError, VoterConfig, VoterOptions};
 use crate::advertised::{advertised, advertised_admin};
 use crate::args::SidecarRunArgs;
 use crate::outcome::{Outcome, Refusal, UsageError};
-use crate::security::{admin_url, warn_if_open};
+use crate::security::admin_url;
 use crate::signals::{StopSignals, end_with_parent, ignore_harmless_signals};
 use crate::timings::timings_of;
 use crate::{configuration, required};
@@ -49,17 +49,19 @@ pub(crate) async fn start(
 ) -> anyhow::Result<Voter> {
     let name = config.name.clone();
     let listen = config.listen;
-    let admin = config.admin_listen;
-    warn_if_open("voter", listen, &options.security);
-    warn_if_open("admin API", admin, &options.security);
     let directory = config.data_directory.display().to_string();
     let VoterOptions { advertise, advertise_admin, security, .. } = options.clone();
     let voter = Voter::start_with(config, options).await.map_err(|error| match error {
         StartError::Locked { .. } => Refusal(error.to_string()).into(),
-        StartError::Certificate { problem } => UsageError(problem).into(),
+        StartError::Certificate { .. }
+        | StartError::BadName { .. }
+        | StartError::BadFailureDomain { .. }
+        | StartError::BadAddress { .. }
+        | StartError::DuplicatePeer { .. }
+        | StartError::OpenPort(_) => UsageError(error.to_string()).into(),
         error => anyhow::Error::new(error),
     });
-    let voter = voter.with_context(|| format!("starting voter {name}"))?;
+    let voter = voter.with_context(|| format!("starting voter {}", name.escape_debug()))?;
     let admin = admin_url(voter.admin_address(), &security);
     if json {
         let started = serde_json::json!({

@@ -99,6 +99,8 @@ impl Cluster {
         };
         cluster.members.add_node_flags(&["--shards", "1"]);
         cluster.set_environment(NO_HUGE_PAGES.0, NO_HUGE_PAGES.1);
+        // Only the test can reach the addresses of its private network.
+        cluster.set_environment("PALISADE_ALLOW_ANONYMOUS", "true");
         cluster.set_environment("PALISADE_PROFILE", "fast");
         cluster.set_environment("PALISADE_TIMINGS", TIMINGS);
         cluster

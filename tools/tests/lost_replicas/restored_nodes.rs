@@ -230,6 +230,7 @@ fn clone_never_displaces_the_running_node() {
     let mut command = cluster.network.command_at("n2", "timeout");
     command.args([&TIMEOUT.as_secs().to_string(), env!("CARGO_BIN_EXE_palisade"), "node", "run"]);
     command.args(["--name", "n1", "--shards", "1", "--profile", "fast", "--sidecars", &voters]);
+    command.arg("--allow-anonymous");
     command.args(["--listen", &cluster.address("n2"), "--admin-listen", &admin, "--data-dir"]);
     let ended = command.arg(clone).stdin(Stdio::null()).output().unwrap();
 

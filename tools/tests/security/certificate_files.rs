@@ -237,7 +237,7 @@ fn member_does_not_start_with_a_certificate_that_its_peers_would_refuse() {
         let expected = if key == "missing" { 1 } else { 2 };
         assert!(code == expected && output.contains(reason), "{certificate}: {code} {output}");
     }
-    for flag in ["--tls-mode require", "--allow-anonymous", "--tls-ca ca.pem"] {
+    for flag in ["--tls-mode require", "--tls-ca ca.pem"] {
         assert_eq!(palisade(&pki, &format!("{run} {flag}")).0, 2, "{flag}");
     }
 }

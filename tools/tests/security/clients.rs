@@ -218,7 +218,7 @@ fn worker_reads_its_token_file_again() {
 }
 
 #[test]
-fn transactional_id_belongs_to_its_first_user() {
+fn transactional_id_belongs_to_its_first_user_until_that_is_deleted() {
     let secured = Secured::formed(1, 1);
     secured.add_user("first", "--produce orders");
     secured.add_user("second", "--produce orders");
@@ -239,4 +239,11 @@ fn transactional_id_belongs_to_its_first_user() {
     secured.done(MEMBER, produce, "c\n");
     secured.done(As::Token("first"), produce, "d\n");
     assert_eq!(secured.done(As::Token("reader"), "consume orders", ""), "a\nc\nd\n");
+
+    secured.done(MEMBER, "user delete first", "");
+
+    let takes_over = || secured.run(As::Token("second"), "n1", produce, "e\n").0 == 0;
+    secured.cluster.until("the id is free", takes_over);
+    secured.add_user("third", "--produce orders");
+    assert_eq!(secured.run(As::Token("third"), "n1", produce, "f\n").0, 3);
 }

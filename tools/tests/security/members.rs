@@ -121,6 +121,8 @@ fn running_cluster_moves_to_tls_by_rolling_restarts() {
         if mode == "require" {
             secured.add_user("app", "--status --produce s --consume s");
         }
+        let is_anonymous = (mode != "require").to_string();
+        secured.cluster.set_environment("PALISADE_ALLOW_ANONYMOUS", &is_anonymous);
         secured.cluster.set_environment("PALISADE_TLS_MODE", mode);
         for name in secured.cluster.names() {
             assert!(secured.cluster.terminate(&name).success());

@@ -34,6 +34,7 @@ impl Secured {
     /// Gives every member a certificate for its next start.
     pub(super) fn around(mut cluster: Cluster) -> Secured {
         let pki = Pki::new();
+        cluster.set_environment("PALISADE_ALLOW_ANONYMOUS", "false");
         for name in cluster.names() {
             let address = cluster.address(&name);
             pki.issue(Holder::Member(&name, &[address.split(':').next().unwrap().to_owned()]));

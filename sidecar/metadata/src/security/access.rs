@@ -102,6 +102,13 @@ impl Access {
         }
     }
 
+    /// Returns whether `who`, as [`Permissions::who`](super::Permissions::who) has named a client,
+    /// is a user that no longer exists.
+    #[must_use]
+    pub fn is_deleted(&self, who: &str) -> bool {
+        who.strip_prefix("user ").is_some_and(|name| self.users.borrow().get(name).is_none())
+    }
+
     fn with_token(&self, token: &str) -> Option<Caller> {
         let token: Token = token.parse().ok()?;
         let verifier = self.verifier_of(token.user()).filter(|it| it.accepts(&token))?;

@@ -14,7 +14,7 @@ pub use caller::{Caller, Permissions};
 pub use palisade_engine::io::tls::{MEMBER_UNIT, PeerIdentity, Tls, TlsError, TlsFiles, TlsMode};
 pub use rights::{Action, Rights};
 pub use scram::{ScramExchange, ScramHash};
-pub use settings::{Credentials, Security};
+pub use settings::{Credentials, OpenPortError, Security};
 pub use token::{Token, TokenError, Verifier};
 pub(crate) use users::UserError;
 pub use users::{USERS_MAX, User, UserChange, Users};

@@ -5,12 +5,27 @@ use std::net::SocketAddr;
 use palisade_engine::io::tls::{MEMBER_UNIT, MemberError, PeerIdentity, Tls, TlsMode};
 
 use super::token::Token;
+use crate::host;
 
-/// How a node or a voter protects its ports. The default is not at all.
+/// How a node or a voter protects its ports. The default has no TLS, and allows only ports on
+/// loopback.
 #[derive(Clone, Debug, Default)]
 pub struct Security {
     tls: Option<Tls>,
     allows_anonymous: bool,
+}
+
+/// A port would admit other machines without credentials, and [`Security::allow_anonymous`] has not
+/// allowed that.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "anyone who can connect to {address} could read and delete all records; require credentials \
+     with {}, listen on loopback, or accept that with --allow-anonymous",
+    if *has_certificate { "--tls-mode require" } else { "--tls-ca, --tls-cert and --tls-key" }
+)]
+pub struct OpenPortError {
+    address: SocketAddr,
+    has_certificate: bool,
 }
 
 impl Security {
@@ -21,7 +36,8 @@ impl Security {
         Security { tls: Some(tls), allows_anonymous: false }
     }
 
-    /// Gives every client all rights. Members still authenticate each other.
+    /// Gives every client all rights, also on ports that other machines can reach. With TLS,
+    /// members still authenticate each other.
     #[must_use]
     pub fn allow_anonymous(self) -> Security {
         Security { allows_anonymous: true, ..self }
@@ -49,6 +65,19 @@ impl Security {
     #[must_use]
     pub fn is_open_at(&self, address: SocketAddr) -> bool {
         !self.requires_authentication() && !address.ip().to_canonical().is_loopback()
+    }
+
+    /// Checks that a port at this address needs credentials, is on loopback, or is meant to be
+    /// open. No real machine can reach the ports of a simulated one.
+    ///
+    /// # Errors
+    ///
+    /// [`OpenPortError`]: do not listen.
+    pub fn check_port(&self, address: SocketAddr) -> Result<(), OpenPortError> {
+        if !self.is_open_at(address) || self.allows_anonymous || host::simulated().is_some() {
+            return Ok(());
+        }
+        Err(OpenPortError { address, has_certificate: self.tls.is_some() })
     }
 
     /// Returns the credentials with which this member calls others. They have all rights.
@@ -105,5 +134,25 @@ impl Credentials {
     #[doc(hidden)]
     pub fn token(&self) -> Option<&Token> {
         self.tls.as_ref().and(self.token.as_ref())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn port_off_loopback_needs_consent() {
+        let is_allowed = |security: Security, address: &str| {
+            security.check_port(address.parse().unwrap()).is_ok()
+        };
+
+        for address in ["127.0.0.1:1", "127.9.9.9:1", "[::1]:1", "[::ffff:127.0.0.1]:1"] {
+            assert!(is_allowed(Security::default(), address), "{address}");
+        }
+        for address in ["0.0.0.0:1", "[::]:1", "192.0.2.1:1", "[::ffff:192.0.2.1]:1"] {
+            assert!(!is_allowed(Security::default(), address), "{address}");
+            assert!(is_allowed(Security::default().allow_anonymous(), address), "{address}");
+        }
     }
 }

@@ -116,7 +116,9 @@ impl TransactionServer {
             CoordinatorCall::Start { name, timeout_ms } => {
                 let coordinator = self.coordinator(key, Some(&name))?;
                 let timeout = Duration::from_millis(timeout_ms);
-                let started = coordinator.start_producer(Requester { name, user }, timeout, None);
+                let access = self.port.service.access.clone();
+                let is_deleted = move |owner: &str| access.is_deleted(owner);
+                let started = coordinator.start_producer(Requester { name, user }, timeout, None, is_deleted);
                 let (session, previous) = started.await.map_err(transaction_failed)?;
                 previous.wait_for_previous().await.map_err(transaction_failed)?;
                 ResponseV17::Started { producer: session.producer, epoch: session.epoch }

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use palisade_sidecar_metadata::security::Security;
+use palisade_sidecar_metadata::security::{OpenPortError, Security};
 use palisade_sidecar_metadata::timings::Timings;
 
 /// The configuration of one voter.
@@ -66,6 +66,15 @@ pub enum StartError {
         /// The name.
         name: String,
     },
+    /// The failure domain is neither empty nor a valid name.
+    #[error("--failure-domain {name:?} is not allowed; use 1 to 63 of a-z A-Z 0-9 . _ -")]
+    BadFailureDomain {
+        /// The failure domain.
+        name: String,
+    },
+    /// A port would be open to other machines.
+    #[error(transparent)]
+    OpenPort(#[from] OpenPortError),
     /// A peer's address is not of the form `host:port`.
     #[error("the address {address:?} of peer {name:?} is not HOST:PORT")]
     BadAddress {

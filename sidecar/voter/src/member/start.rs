@@ -249,6 +249,11 @@ fn check(config: &VoterConfig, options: &VoterOptions) -> Result<Option<RaftId>,
     if check_node_name(&config.name).is_err() {
         return Err(StartError::BadName { name: config.name.clone() });
     }
+    if !config.failure_domain.is_empty() && check_node_name(&config.failure_domain).is_err() {
+        return Err(StartError::BadFailureDomain { name: config.failure_domain.clone() });
+    }
+    options.security.check_port(config.listen)?;
+    options.security.check_port(config.admin_listen)?;
     if config.peers.is_empty() {
         return Ok(None);
     }

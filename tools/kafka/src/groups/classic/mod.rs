@@ -128,8 +128,7 @@ impl ClassicGroup {
         self.generation
     }
 
-    /// A consumer's subscription starts with a version and its topics. The members of any other
-    /// kind of group might use any topic.
+    /// Returns `None` if the members are no consumers, and so might use any topic.
     pub(crate) fn subscribed_topics(&self) -> Option<BTreeSet<&str>> {
         let mut topics = BTreeSet::new();
         for protocol in self.members.values().flat_map(|member| &member.stored.protocols) {
