@@ -105,8 +105,9 @@ mod voter;
 
 #[doc(inline)]
 pub use agent::{
-    IdentityError, LabelError, LeaseAccount, NodeAgent, NodeConfig, NodeError, NodeOptions,
-    NodeTransactions, Routes, RoutingTable, SimulatedNode, StopReport, StreamRoute,
+    IdentityError, KAFKA_COORDINATOR_PARTITIONS, KafkaCoordinators, LabelError, LeaseAccount,
+    NodeAgent, NodeConfig, NodeError, NodeOptions, NodeTransactions, Routes, RoutingTable,
+    SimulatedNode, StopReport, StreamRoute, kafka_coordinator_partition,
 };
 #[doc(inline)]
 pub use palisade_sidecar_metadata::timings::Timings;

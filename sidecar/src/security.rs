@@ -25,6 +25,7 @@
 pub use palisade_engine::io::tls::{MEMBER_UNIT, PeerIdentity, Tls, TlsError, TlsFiles, TlsMode};
 #[doc(inline)]
 pub use palisade_sidecar_metadata::security::{
-    AUDIT_TARGET, Access, AccessError, Action, Caller, Credentials, OpenPortError, Permissions, Rights,
-    ScramExchange, ScramHash, Security, Token, TokenError, USERS_MAX, User, UserChange, Verifier,
+    AUDIT_TARGET, Access, AccessError, Action, Caller, Credentials, OpenPortError, Permissions,
+    Rights, ScramExchange, ScramHash, Security, Token, TokenError, USERS_MAX, User, UserChange,
+    Verifier,
 };

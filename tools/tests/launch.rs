@@ -29,7 +29,9 @@ impl Launched {
         let file = File::options().create(true).append(true).open(&log).unwrap();
         let mut command = cluster.network.command_at(name, "prlimit");
         command.args([&format!("--nofile={open_files}"), BINARY]).args(arguments.split(' '));
-        command.args(["--allow-anonymous", "--name", name, "--data-dir"]).arg(cluster.directory(name));
+        command
+            .args(["--allow-anonymous", "--name", name, "--data-dir"])
+            .arg(cluster.directory(name));
         command.stdin(Stdio::null()).stdout(file.try_clone().unwrap()).stderr(file);
         Launched { process: Process::spawn(name, &mut command).unwrap(), log }
     }

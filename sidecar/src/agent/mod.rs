@@ -31,6 +31,9 @@ mod users;
 mod wiring;
 
 pub use config::{NodeConfig, NodeError, NodeOptions};
+pub use consumers::kafka_members::{
+    KAFKA_COORDINATOR_PARTITIONS, KafkaCoordinators, kafka_coordinator_partition,
+};
 pub use consumers::transactions::NodeTransactions;
 pub use directory::identity::IdentityError;
 pub use node_agent::{NodeAgent, StopReport};

@@ -407,6 +407,16 @@ impl NodeAgent {
         self.running.node.health.add_program_metrics(Arc::<M>::downgrade(metrics));
     }
 
+    /// Lets the nodes ask your broker whether a Kafka group has members, until you drop
+    /// `coordinators`. Palisade's own clients cannot join, reset or delete such a group.
+    pub fn set_kafka_coordinators<C: super::KafkaCoordinators + 'static>(
+        &self,
+        coordinators: &Arc<C>,
+    ) {
+        let members = &self.running.node.consumers.kafka_members;
+        members.set_coordinators(Arc::<C>::downgrade(coordinators));
+    }
+
     /// Makes `palisade doctor` report a problem of your program. A finding replaces the previous
     /// one with the same `subject`, and `None` withdraws it. At most 16 are reported at once.
     pub fn set_finding(&self, subject: &str, finding: Option<crate::types::Finding>) {

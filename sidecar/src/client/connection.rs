@@ -29,7 +29,7 @@ use palisade_sidecar_metadata::wire::session::PartitionKey;
 use palisade_sidecar_metadata::wire::transactions::RequestV17;
 use palisade_sidecar_metadata::wire::users::Login;
 use palisade_sidecar_metadata::wire::version::{
-    VERSION_10, VERSION_11, VERSION_12, VERSION_13, VERSION_14, VERSION_17,
+    VERSION_10, VERSION_11, VERSION_12, VERSION_13, VERSION_14, VERSION_17, VERSION_18,
 };
 use palisade_sidecar_metadata::wire::{WireError, decode_as, encode_as};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufWriter};
@@ -235,6 +235,10 @@ impl Connection {
     pub(super) fn understands(&self, request: &Outgoing<'_>, encoding: u8) -> bool {
         match request {
             Outgoing::Data(_) => encoding == 0 || self.version >= VERSION_11,
+            Outgoing::Consumer(ConsumerRequest {
+                call: ConsumerCall::HasKafkaMembers { .. },
+                ..
+            }) => self.version >= VERSION_18,
             Outgoing::Consumer(_) => self.version >= VERSION_12,
             Outgoing::V14(_) => self.version >= VERSION_14,
             Outgoing::V17(_) => self.version >= VERSION_17,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use palisade_engine::groups::CommitOrder;
-use palisade_sidecar_metadata::state::{GROUPS_SUFFIX, StreamRole};
+use palisade_sidecar_metadata::state::{GROUPS_SUFFIX, KAFKA_GROUPS_STREAM, StreamRole};
 use palisade_sidecar_metadata::wire::consumers::{
     ConsumerCall, ConsumerResponse, GroupCall, GroupPosition, LIST_MAX, StoredOffset,
 };
@@ -271,6 +271,20 @@ impl GroupClient {
             }
             Ok(())
         })
+    }
+
+    /// Asks the owner of a partition of the Kafka coordinators' stream about one of its groups.
+    pub(crate) async fn has_kafka_members(
+        &self,
+        partition: u32,
+        group: &str,
+    ) -> Result<bool, ClientError> {
+        let call =
+            ConsumerCall::HasKafkaMembers { group: group.to_owned(), stream: self.stream.clone() };
+        match self.client.consume(KAFKA_GROUPS_STREAM, partition, &call, Duration::ZERO).await?.0 {
+            ConsumerResponse::HasKafkaMembers(has_members) => Ok(has_members),
+            _ => Err(unexpected("whether a group has members")),
+        }
     }
 
     async fn call(&self, call: GroupCall) -> Result<ConsumerResponse, ClientError> {

@@ -11,9 +11,11 @@ pub enum GroupCommand {
     List(GroupListArgs),
     /// Show a group's position and lag in each partition.
     Show(GroupArgs),
-    /// Move a group's positions, or create the group. Its running consumer is fenced.
+    /// Move a group's positions, or create the group. A running `consume --group` is fenced. It is
+    /// refused while the group has Kafka members.
     Reset(GroupResetArgs),
-    /// Delete a group's positions. Its running consumer is fenced.
+    /// Delete a group's positions. A running `consume --group` is fenced. It is refused while the
+    /// group has Kafka members.
     Delete(GroupArgs),
 }
 

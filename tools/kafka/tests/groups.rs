@@ -3,6 +3,7 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
+use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, GroupId};
 use palisade_kafka::protocol::{
     CommitPartition, CommitTopic, CreatePartitionsRequest, DeleteGroupsRequest,
     DeleteTopicsRequest, ErrorCode, FindCoordinatorRequest, GroupProtocol, GrowableTopic,
@@ -10,11 +11,12 @@ use palisade_kafka::protocol::{
     OffsetDeletePartition, OffsetDeleteRequest, OffsetDeleteTopic, OffsetFetchRequest,
     SyncGroupRequest,
 };
-use palisade_sidecar::client::GroupClient;
+use palisade_sidecar::client::{ClientError, DataError, GroupClient};
 use tokio::runtime::Runtime;
 
 use crate::broker::Broker;
 use crate::client::Client;
+use crate::current::join;
 
 /// Palisade's own groups cannot have this name.
 const GROUP: &str = "billing/eu west";
@@ -102,6 +104,38 @@ fn offsets_that_a_palisade_client_stores_are_listed_at_once() {
         assert_eq!(listed(&mut client, "g"), ["t", "u"]);
         assert_eq!(listed(&mut client, GROUP), ["t"]);
     }
+}
+
+#[test]
+fn palisade_client_cannot_join_reset_or_delete_a_group_with_kafka_members() {
+    let broker = Broker::start(&["--kafka-session-timeout", "10m"]);
+    let mut client = broker.connect();
+    client.create("t", 1, &[]);
+    client.create("unread", 1, &[]);
+    let runtime = Runtime::new().unwrap();
+    let change = |topic| {
+        runtime.block_on(async {
+            let groups = GroupClient::new(broker.data_client(), topic);
+            let reset = groups.reset("g", &[(0, 0)]).await;
+            [reset, groups.join("g", &[0]).await.map(drop), groups.delete("g").await]
+        })
+    };
+    assert_eq!(join(&mut client, "m", "t"), (ErrorCode::NONE, 1));
+
+    for result in change("t") {
+        let Err(ClientError::Data(DataError::Invalid { reason })) = result else {
+            panic!("{result:?}")
+        };
+        assert!(reason.contains("has Kafka members"), "{reason}");
+    }
+
+    change("unread").into_iter().for_each(Result::unwrap);
+    let leave = ConsumerGroupHeartbeatRequest::default()
+        .with_group_id(GroupId("g".into()))
+        .with_member_id("m".into())
+        .with_member_epoch(-1);
+    assert_eq!(client.call_in(1, &leave).error_code, 0);
+    change("t").into_iter().for_each(Result::unwrap);
 }
 
 #[test]

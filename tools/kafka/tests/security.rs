@@ -177,8 +177,8 @@ fn only_an_administrator_changes_topics() {
 #[test]
 fn rights_on_topics_follow_the_names_and_prefixes() {
     let secured = Secured::start();
-    let reader = &mut secured.user("reader", json!({ "consume": ["mi*"] }));
-    let writer = &mut secured.user("writer", json!({ "produce": ["mine", "othe"] }));
+    let reader = &mut secured.user("reader", json!({ "consume": ["mi"] }));
+    let writer = &mut secured.user("writer", json!({ "produce": ["mi"] }));
     let commit = |name: &str| {
         let topic = p::CommitTopic { name: name.into(), partitions: vec![Default::default()] };
         with!(OffsetCommitRequest { group_id: "g", topics: [topic] })
@@ -267,8 +267,7 @@ fn commit_in_g(topic: &str) -> p::OffsetCommitRequest {
 fn assert_kept_out(client: &mut TlsClient) {
     let group = || m::GroupId("g".into());
     let describe = m::DescribeGroupsRequest::default().with_groups(vec![group()]);
-    let describe_current =
-        m::ConsumerGroupDescribeRequest::default().with_group_ids(vec![group()]);
+    let describe_current = m::ConsumerGroupDescribeRequest::default().with_group_ids(vec![group()]);
     let leave = m::LeaveGroupRequest::default().with_group_id(group());
 
     assert_eq!(join(client, "stranger", ".*").0, GROUP);
@@ -326,7 +325,7 @@ fn group_without_members_is_protected_by_the_topics_of_its_commits() {
 #[test]
 fn acls_show_the_rights_and_cannot_be_changed() {
     let secured = Secured::start();
-    let mut user = secured.user("app", json!({"produce": ["mi*", "oth"], "consume": ["*"]}));
+    let mut user = secured.user("app", json!({"produce": ["mi"], "consume": ["*"]}));
     let mut member = secured.connect(Some("local"));
     // The numbers are those of the resource type, the pattern type and the operation.
     let filter = |resource_type, name: Option<&'static str>, pattern_type, operation| {
@@ -348,7 +347,7 @@ fn acls_show_the_rights_and_cannot_be_changed() {
         all.collect::<Vec<_>>()
     };
 
-    assert_eq!(found(filter(1, None, 1, 1)), ["2 * 3 [3, 10]", "2 mi 4 [4, 10]", "2 oth 3 [4, 10]", "3 * 3 [3]"]);
+    assert_eq!(found(filter(1, None, 1, 1)), ["2 * 3 [3, 10]", "2 mi 4 [4, 10]", "3 * 3 [3]"]);
     assert_eq!(found(filter(2, Some("mine"), 2, 4)), ["2 mi 4 [4]"]);
     assert_eq!(found(filter(2, Some("other"), 2, 1)), ["2 * 3 [3, 10]"]);
     assert_eq!(found(filter(2, Some("mine"), 3, 1)), [""; 0]);
@@ -382,4 +381,19 @@ fn further_listener_requires_tls_and_doctor_reports_its_expired_certificate() {
         let findings = runtime.block_on(admin.doctor(Duration::from_mins(1))).unwrap();
         findings.iter().any(|finding| finding.code == "kafka_listener_certificate")
     });
+}
+
+/// The address is reserved for documentation, so a broker that tried it could not bind it.
+#[test]
+fn kafka_port_off_loopback_needs_credentials_or_consent() {
+    for flag in ["--kafka-listen=192.0.2.1:9092", "--kafka-listener=outside=192.0.2.1:9094"] {
+        let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_palisade-kafka"));
+
+        let output = command.env_clear().arg(flag).current_dir(directory.path()).output().unwrap();
+
+        assert_eq!(output.status.code(), Some(2), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("--allow-anonymous"));
+        assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
+    }
 }

@@ -33,6 +33,12 @@ pub enum ConsumerCall {
     Groups(GroupCall),
     /// Creates the stream that stores the groups of this partition's stream.
     CreateGroups,
+    /// Asks a Kafka group's coordinator whether the group has members that read the stream. Only a
+    /// node with wire version 18 gets it.
+    HasKafkaMembers {
+        group: String,
+        stream: String,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -100,6 +106,7 @@ pub enum ConsumerResponse {
         /// The partition after which the next page starts, unless this is the last page.
         after: Option<u32>,
     },
+    HasKafkaMembers(bool),
 }
 
 /// A delivered record without its value.

@@ -3,6 +3,7 @@
 
 pub(crate) mod errors;
 pub(crate) mod groups;
+pub(crate) mod kafka_members;
 mod queue;
 pub(crate) mod transactions;
 pub(crate) mod voters;
@@ -58,6 +59,7 @@ pub(crate) struct ConsumerHost {
     /// The runtime of the session thread, because a shard must never wait for another process.
     runtime: OnceLock<Handle>,
     remote: transactions::Remote,
+    pub(crate) kafka_members: kafka_members::KafkaMembers,
     pub(super) routes: Arc<super::routing::feed::RouteFeed>,
 }
 
@@ -155,6 +157,7 @@ impl ConsumerHost {
     pub(crate) fn close(&self) {
         self.hosted.write().unwrap_or_else(PoisonError::into_inner).clear();
         self.remote.disconnect();
+        self.kafka_members.disconnect();
     }
 
     async fn follow_ownership(self: &Arc<Self>, context: &Arc<NodeContext>) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use palisade_engine::groups::{Joined, METADATA_BYTES_MAX, Position};
 use palisade_engine::queue::{Delivery, Queue, QueueError, Receipt};
 use palisade_engine::{Offset, Partition};
-use palisade_sidecar_metadata::state::{QueueConfig, StreamRole};
+use palisade_sidecar_metadata::state::{GROUPS_SUFFIX, QueueConfig, StreamRole};
 use palisade_sidecar_metadata::wire::consumers::{
     ConsumerCall, ConsumerRequest, ConsumerResponse, DeliveryHead, GroupCall, GroupPosition,
     LIST_MAX, QueueCall, QueueCounts, StoredOffset,
@@ -44,6 +44,7 @@ pub(super) async fn serve(
         (ConsumerCall::Queue(_), _) => Err(DataError::NotAQueue),
         (ConsumerCall::Groups(call), StreamRole::Groups) => match hosted(port, &partition)? {
             Hosted::Groups(service) => {
+                check_kafka_members(port, &partition, &call).await?;
                 Box::pin(serve_groups(port, &service, call, origin, budget)).await
             }
             _ => Err(DataError::NotALog),
@@ -63,6 +64,41 @@ pub(super) async fn serve(
             Ok((ConsumerResponse::Done, Batches::default()))
         }
         (ConsumerCall::CreateGroups, _) => Err(DataError::NotALog),
+        (ConsumerCall::HasKafkaMembers { group, stream }, _) => {
+            partition.epoch().ok_or(DataError::NotOwner)?;
+            let host = port.service.consumers.clone();
+            let asking = async move { host.kafka_members.answer(group, stream).await };
+            let has_members = port.service.consumers.off_shard(asking).await?;
+            Ok((ConsumerResponse::HasKafkaMembers(has_members), Batches::default()))
+        }
+    }
+}
+
+/// Refuses a call that would take a group's positions from its Kafka members.
+async fn check_kafka_members(
+    port: &ShardPort,
+    storage: &Partition,
+    call: &GroupCall,
+) -> Result<(), DataError> {
+    let (GroupCall::Join { group, .. }
+    | GroupCall::Reset { group, .. }
+    | GroupCall::Delete { group }) = call
+    else {
+        return Ok(());
+    };
+    let group = group.clone();
+    let storage = storage.name().stream.to_string();
+    let host = port.service.consumers.clone();
+    let context = port.service.context.clone();
+    let checking = async move {
+        let stream = storage.strip_suffix(GROUPS_SUFFIX).unwrap_or(&storage);
+        host.kafka_members.check_none(&context, host.routes.subscribe(), &group, stream).await
+    };
+    match port.service.consumers.off_shard(checking).await {
+        // No Kafka member can commit without its coordinator, and a failure of that must not stop
+        // the consumers that never use Kafka.
+        Err(DataError::Unavailable { .. }) if matches!(call, GroupCall::Join { .. }) => Ok(()),
+        checked => checked,
     }
 }
 

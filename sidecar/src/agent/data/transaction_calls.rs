@@ -118,7 +118,8 @@ impl TransactionServer {
                 let timeout = Duration::from_millis(timeout_ms);
                 let access = self.port.service.access.clone();
                 let is_deleted = move |owner: &str| access.is_deleted(owner);
-                let started = coordinator.start_producer(Requester { name, user }, timeout, None, is_deleted);
+                let started =
+                    coordinator.start_producer(Requester { name, user }, timeout, None, is_deleted);
                 let (session, previous) = started.await.map_err(transaction_failed)?;
                 previous.wait_for_previous().await.map_err(transaction_failed)?;
                 ResponseV17::Started { producer: session.producer, epoch: session.epoch }

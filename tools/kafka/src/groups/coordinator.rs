@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use palisade_engine::groups::CommitOrder;
 use palisade_engine::keyed::StateError;
 use palisade_engine::{Epoch, OwnershipEvent, Partition};
-use palisade_sidecar::NodeAgent;
 use palisade_sidecar::types::Finding;
+use palisade_sidecar::{KafkaCoordinators, NodeAgent};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
@@ -20,9 +21,6 @@ use super::table::GroupTable;
 use super::usage::Usage;
 use crate::cluster::{COORDINATOR_STREAM, Cluster};
 use crate::wire::ErrorCode;
-
-/// The partitions of the coordinators' stream. Adding more does not move any group.
-pub(crate) const PARTITIONS: u32 = 8;
 
 const CALLS_QUEUED_MAX: usize = 1_024;
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -67,7 +65,7 @@ impl Coordinators {
             };
             Call::Group(name.clone(), Box::new(work))
         };
-        self.send(name.partition(PARTITIONS), call).await?
+        self.send(name.partition(), call).await?
     }
 
     pub(super) fn has(&self, partition: u32) -> bool {
@@ -149,6 +147,17 @@ impl Coordinators {
             }
             while tasks.try_join_next().is_some() {}
         }
+    }
+}
+
+impl KafkaCoordinators for Coordinators {
+    fn has_members(&self, group: String, stream: String) -> BoxFuture<'_, Option<bool>> {
+        let inspect = move |group: &mut Group, _| {
+            // A successor may have admitted members.
+            group.require_confirmation();
+            Ok(group.subscribed_topics().is_none_or(|topics| topics.contains(&stream)))
+        };
+        Box::pin(async move { self.call(&GroupName::from_stored(group), inspect).await.ok() })
     }
 }
 

@@ -23,13 +23,12 @@ use std::time::Duration;
 
 use palisade_sidecar::admin::{AdminChange, CreateStreamRequest};
 use palisade_sidecar::types::Policy;
-use palisade_sidecar::{RoutingTable, StreamRoute};
+use palisade_sidecar::{KAFKA_COORDINATOR_PARTITIONS, RoutingTable, StreamRoute};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use self::consumer::Subscription;
 use self::coordinator::Coordinators;
-pub(crate) use self::coordinator::PARTITIONS;
 pub(crate) use self::group::{Group, Summary};
 pub(crate) use self::guard::GroupTopics;
 pub(crate) use self::name::GroupName;
@@ -94,6 +93,7 @@ impl Groups {
     pub(crate) fn start(cluster: Arc<Cluster>, tasks: &mut JoinSet<()>) -> Arc<Groups> {
         let positions = Positions::new(cluster.clone());
         let coordinators = Arc::<Coordinators>::default();
+        cluster.node.set_kafka_coordinators(&coordinators);
         tasks.spawn(coordinators.clone().run(cluster.clone()));
         let groups = Arc::new(Groups { cluster, coordinators, positions });
         if let Some(retention) = groups.cluster.config.offsets_retention {
@@ -126,7 +126,7 @@ impl Groups {
         let replicas = self.cluster.default_replicas().await;
         let request = CreateStreamRequest {
             name: COORDINATOR_STREAM.to_owned(),
-            partitions: PARTITIONS,
+            partitions: KAFKA_COORDINATOR_PARTITIONS,
             replicas,
             // Commits follow each topic's policy, so the coordinators must be the last to stop.
             policy: if replicas >= 3 { Policy::SelfElect } else { Policy::ServeSettled },
@@ -134,7 +134,14 @@ impl Groups {
         };
         match propose(&self.cluster, AdminChange::CreateStream(request), false).await {
             Err(failure) if failure.code != ErrorCode::TOPIC_ALREADY_EXISTS => return Err(failure),
-            _ => topics::wait_for_leaders(&self.cluster, COORDINATOR_STREAM, PARTITIONS).await,
+            _ => {
+                topics::wait_for_leaders(
+                    &self.cluster,
+                    COORDINATOR_STREAM,
+                    KAFKA_COORDINATOR_PARTITIONS,
+                )
+                .await
+            }
         }
         Ok(())
     }
@@ -146,7 +153,7 @@ impl Groups {
         work: impl FnOnce(&mut Group, Duration) -> Result<T, ErrorCode> + Send + 'static,
     ) -> Result<T, ErrorCode> {
         let name = GroupName::of(group_id)?;
-        let partition = name.partition(PARTITIONS);
+        let partition = name.partition();
         if !self.coordinators.has(partition) && self.may_become_coordinator(partition) {
             // After the wait, the call is refused as usual.
             drop(timeout(START_WAIT, self.coordinators.wait_for(partition)).await);
@@ -184,7 +191,7 @@ impl Groups {
         let partitions = self.coordinators.partitions();
         let mut groups = BTreeMap::new();
         for name in &with_offsets {
-            if partitions.contains(&name.partition(PARTITIONS)) {
+            if partitions.contains(&name.partition()) {
                 let topics = self.positions.topics_of(name).await;
                 groups.insert(name.id(), Summary::dormant("", topics));
             }

@@ -50,10 +50,9 @@ impl GroupName {
         self.0.strip_prefix(ESCAPED_PREFIX).and_then(unescape).unwrap_or_else(|| self.0.clone())
     }
 
-    /// Returns the partition of the coordinators' stream whose owner coordinates this group. All
-    /// brokers must agree on this, in every release.
-    pub(crate) fn partition(&self, partitions: u32) -> u32 {
-        crc32fast::hash(self.0.as_bytes()) % partitions
+    /// Returns the partition of the coordinators' stream whose owner coordinates this group.
+    pub(crate) fn partition(&self) -> u32 {
+        palisade_sidecar::kafka_coordinator_partition(&self.0)
     }
 }
 

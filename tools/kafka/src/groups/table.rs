@@ -66,8 +66,9 @@ impl<'a> GroupTable<'a> {
     }
 
     pub(super) fn list(&self) -> Vec<(String, Summary)> {
-        let dormant =
-            self.dormant.iter().map(|(name, usage)| (name, Summary::dormant(&usage.protocol_type, usage.topics.clone())));
+        let dormant = self.dormant.iter().map(|(name, usage)| {
+            (name, Summary::dormant(&usage.protocol_type, usage.topics.clone()))
+        });
         let recent = self.groups.iter().map(|(name, group)| (name, group.summary()));
         each(recent.chain(dormant), |(name, summary)| (name.id(), summary))
     }

@@ -84,7 +84,9 @@ mod tests {
 
         assert_eq!([90, 91].map(|now| usage.is_due(retention, at(now))), [false, true]);
         assert_eq!(postcard::to_stdvec(&usage).unwrap(), b"\x0b\0\x01\x01t\x01\x01\x01t\x07");
-        assert!(usage.renew(Vec::new(), Some(retention), at(90)) && !usage.is_due(retention, at(91)));
+        assert!(
+            usage.renew(Vec::new(), Some(retention), at(90)) && !usage.is_due(retention, at(91))
+        );
     }
 
     #[test]

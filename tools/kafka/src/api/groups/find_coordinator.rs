@@ -5,7 +5,7 @@ use palisade_sidecar::security::Action;
 
 use crate::api::{Call, Handler};
 use crate::cluster::{COORDINATOR_STREAM, Endpoint};
-use crate::groups::{GroupName, PARTITIONS};
+use crate::groups::GroupName;
 use crate::lists::each;
 use crate::transactions;
 use crate::wire::{ErrorCode, Failure, api, messages};
@@ -83,7 +83,7 @@ impl Handler for FindCoordinatorRequest {
         Ok(self.response(|id| {
             let partition = if is_group {
                 let name = GroupName::of(id);
-                name.map_err(|code| code.because("the group id is too long"))?.partition(PARTITIONS)
+                name.map_err(|code| code.because("the group id is too long"))?.partition()
             } else {
                 TransactionCalls::partition_of(id)
             };

@@ -58,8 +58,7 @@ impl Handler for OffsetDeleteRequest {
         let inspect = |group: &mut Group, _| {
             Ok((group.exists(), group.subscribed_topics().ok_or(ErrorCode::NON_EMPTY_GROUP)?))
         };
-        let ((exists, subscribed), order) =
-            call.use_group_in_order(&name, inspect).await?;
+        let ((exists, subscribed), order) = call.use_group_in_order(&name, inspect).await?;
         if !exists && !groups.has_offsets(&self.group_id).await? {
             return Err(ErrorCode::GROUP_ID_NOT_FOUND.into());
         }

@@ -77,7 +77,8 @@ impl InitProducerIdRequest {
         let access = call.cluster.access.clone();
         let is_deleted = move |owner: &str| access.is_deleted(owner);
         coordinate(call.cluster, name, |coordinator| async move {
-            let (session, previous) = coordinator.start_producer(requester, timeout, own, is_deleted).await?;
+            let (session, previous) =
+                coordinator.start_producer(requester, timeout, own, is_deleted).await?;
             previous.wait_for_previous().await.map(|()| producer_of(session))
         })
         .await
