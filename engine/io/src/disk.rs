@@ -385,6 +385,13 @@ pub enum DiskOperation {
     Link,
 }
 
+impl DiskOperation {
+    /// Returns whether this is a sync of a file, of a directory or of a file system.
+    pub(crate) fn is_sync(self) -> bool {
+        matches!(self, DiskOperation::Sync | DiskOperation::SyncAll | DiskOperation::SyncDirectory)
+    }
+}
+
 /// A failed disk operation, with its path, position and OS error.
 #[derive(Debug, thiserror::Error)]
 #[error("{operation:?} {}{}: {source}", path.display(), At(*position))]

@@ -80,6 +80,7 @@ impl DiskCalls {
     ) -> Result<Box<dyn Any + Send>, DiskError> {
         let permit =
             Arc::clone(&self.permits).acquire_owned().await.expect("the semaphore is never closed");
+        let _running = operation.is_sync().then(|| self.failed_syncs.begin());
         let ticket = self.in_flight.ticket();
         let owned_path = path.to_path_buf();
         let task = spawn_helper(move || {

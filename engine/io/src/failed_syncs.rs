@@ -8,6 +8,9 @@
 //! never repeated.
 //!
 //! Likewise, a failed sync of a directory can drop its new names, and the next sync succeeds.
+//!
+//! That next sync can return before the failed one does. Each check therefore first waits for the
+//! syncs that are still running, on any thread.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -15,6 +18,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use super::disk::{DiskError, DiskOperation, WriteMode};
+use super::running_syncs::{RunningSync, RunningSyncs};
 
 /// How often data is written before the failed syncs of other files count as its own failure.
 const ATTEMPTS_MAX: usize = 3;
@@ -27,6 +31,7 @@ pub struct FailedSyncs {
     count: AtomicU64,
     /// Each directory whose sync has failed, with the count just after its last failure.
     directories: Mutex<BTreeMap<PathBuf, u64>>,
+    running: RunningSyncs,
 }
 
 impl FailedSyncs {
@@ -38,10 +43,21 @@ impl FailedSyncs {
     }
 
     /// Returns the number of failures. Data is durable if the count did not change between its
-    /// write and the end of its sync.
+    /// write and the end of the [`wait_for_running`](Self::wait_for_running) after its sync.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.count.load(Ordering::Acquire)
+    }
+
+    /// Waits until every sync and durable write that is running now has reported its result.
+    pub async fn wait_for_running(&self) {
+        self.running.wait().await;
+    }
+
+    /// Counts a sync or a durable write as running until the result is dropped.
+    #[inline]
+    pub(crate) fn begin(&self) -> RunningSync<'_> {
+        self.running.begin()
     }
 
     /// Runs `write_and_sync`, and repeats it if any sync failed in the meantime: that failure may
@@ -56,7 +72,7 @@ impl FailedSyncs {
         loop {
             let before = self.count();
             let written = write_and_sync().await?;
-            match self.check_since(before, path) {
+            match self.check_since(before, path).await {
                 Ok(()) => return Ok(written),
                 Err(error) if attempts == ATTEMPTS_MAX => return Err(error.into()),
                 Err(_) => attempts += 1,
@@ -67,7 +83,13 @@ impl FailedSyncs {
     /// Fails if a sync has failed since [`count`](Self::count) returned `before`. Writers that
     /// cannot repeat their writes to `path` call this after their sync.
     #[doc(hidden)]
-    pub fn check_since(&self, before: u64, path: &Path) -> Result<(), DiskError> {
+    pub async fn check_since(&self, before: u64, path: &Path) -> Result<(), DiskError> {
+        self.wait_for_running().await;
+        self.check_reported_since(before, path)
+    }
+
+    /// Like [`check_since`](Self::check_since), but does not wait for running syncs.
+    pub(crate) fn check_reported_since(&self, before: u64, path: &Path) -> Result<(), DiskError> {
         if self.count() == before {
             return Ok(());
         }
@@ -80,7 +102,8 @@ impl FailedSyncs {
     /// Fails if a sync of `directory` has failed since [`count`](Self::count) returned `before`.
     /// Code that has made a name since then calls this after its own sync of the directory.
     #[doc(hidden)]
-    pub fn check_names_since(&self, before: u64, directory: &Path) -> Result<(), DiskError> {
+    pub async fn check_names_since(&self, before: u64, directory: &Path) -> Result<(), DiskError> {
+        self.wait_for_running().await;
         let directories = self.directories.lock().unwrap_or_else(PoisonError::into_inner);
         if directories.get(directory).is_none_or(|count| *count <= before) {
             return Ok(());
@@ -92,8 +115,7 @@ impl FailedSyncs {
 
     /// Records `error` if it comes from a sync, and returns it.
     pub(crate) fn note(&self, error: DiskError) -> DiskError {
-        use DiskOperation::{Sync, SyncAll, SyncDirectory};
-        if matches!(error.operation, Sync | SyncAll | SyncDirectory) {
+        if error.operation.is_sync() {
             self.add(&error);
         }
         error
@@ -125,9 +147,15 @@ impl FailedSyncs {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
+    use palisade_engine_format::id::{BLOCK_BYTES, Position};
     use rustix::io::Errno;
 
     use super::*;
+    use crate::arena::Arena;
+    use crate::disk::{Disk, DiskFile, OpenMode};
+    use crate::simulated::{Fault, FaultKind, SimulatedRuntime, SimulatedStorage};
 
     fn counts(operation: DiskOperation, errno: Errno) -> bool {
         let failed = FailedSyncs::default();
@@ -168,9 +196,44 @@ mod tests {
         let operation = DiskOperation::SyncDirectory;
         failed.note(DiskError::new(operation, "d".as_ref(), None, Errno::IO.into()));
 
-        assert!(failed.check_names_since(before, "d".as_ref()).is_err());
-        assert!(failed.check_names_since(before, "other".as_ref()).is_ok());
-        assert!(failed.check_names_since(failed.count(), "d".as_ref()).is_ok());
+        let check = |before, directory: &str| {
+            futures_executor::block_on(failed.check_names_since(before, directory.as_ref()))
+        };
+        assert!(check(before, "d").is_err());
+        assert!(check(before, "other").is_ok());
+        assert!(check(failed.count(), "d").is_ok());
+    }
+
+    #[test]
+    fn check_fails_for_a_sync_of_another_shard_that_reports_later() {
+        for operation in [DiskOperation::Sync, DiskOperation::Write] {
+            let runtime = SimulatedRuntime::new(1);
+            let storage = SimulatedStorage::new(&runtime);
+            let own = storage.disk(Arena::new(1 << 20));
+            let other = storage.disk(Arena::new(1 << 20));
+            let fault = FaultKind::CacheLostReportedLate(Duration::from_secs(1));
+            storage.inject(Fault::new(operation, fault).under("/other"));
+
+            let (checked, failed) = runtime.block_on(async {
+                let own_file = own.open("/own".as_ref(), OpenMode::CreateNew).await.unwrap();
+                let other_file = other.open("/other".as_ref(), OpenMode::CreateNew).await.unwrap();
+                let succeeding = async {
+                    own_file.sync().await.unwrap();
+                    own.failed_syncs().check_since(0, own_file.path()).await
+                };
+                let failing = async {
+                    if operation == DiskOperation::Sync {
+                        return other_file.sync().await;
+                    }
+                    let block = other.arena().allocate(BLOCK_BYTES).unwrap().freeze();
+                    other_file.write(block, Position::ZERO, WriteMode::Durable).await
+                };
+                futures_util::future::join(succeeding, failing).await
+            });
+
+            assert!(failed.is_err(), "{operation:?}");
+            assert!(checked.is_err(), "{operation:?}");
+        }
     }
 
     // A thin-provisioned device that is out of space fails write-backs with ENOSPC.

@@ -33,6 +33,7 @@ mod interrupts;
 mod map;
 #[doc(hidden)]
 pub mod memory_limit;
+mod mount_options;
 #[doc(hidden)]
 pub mod prefetch;
 #[doc(hidden)]
@@ -42,6 +43,7 @@ mod regular;
 #[expect(unsafe_code, reason = "operations whose buffers the kernel uses until they complete")]
 #[doc(hidden)]
 pub mod ring;
+mod running_syncs;
 pub mod runtime;
 #[cfg(test)]
 mod runtime_tests;
@@ -53,6 +55,7 @@ mod system_clock;
 mod tasks;
 pub mod tls;
 pub mod transport;
+mod unflushed_syncs;
 #[doc(hidden)]
 pub mod zeros;
 
@@ -66,3 +69,4 @@ pub use file_system::{StorageFinding, probe_storage};
 pub use map::FileMap;
 pub use regular::open_regular;
 pub use system_clock::SystemClock;
+pub use unflushed_syncs::UnflushedSyncs;

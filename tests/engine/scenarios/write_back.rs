@@ -1,9 +1,11 @@
 //! Write-back of journaled groups to their segments. Many groups share one sync, and the journal
 //! keeps each group until that sync completes.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use futures_util::future::join_all;
 use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
@@ -167,6 +169,36 @@ fn failed_sync_of_another_file_makes_written_back_groups_suspect() {
         }
 
         world.run(engine.close()).expect("the engine closes");
+        check_after_power_cut(&world, &served);
+    }
+    assert!(refused > 0, "no partition was affected");
+}
+
+/// A failed sync of the table drops groups that were being written back. The shared sync of those
+/// groups succeeds long before that failure is reported.
+#[test]
+fn written_back_groups_wait_for_the_syncs_that_were_running() {
+    let mut refused = 0;
+    for seed in 110..118 {
+        let world = SimulatedWorld::new(seed);
+        let (engine, mut served) = open_with_files(&world);
+        let mut workload = Workload::new(seed);
+        let syncs = || engine.metrics().shards[0].group_syncs;
+        let before = syncs();
+        while syncs() == before {
+            assert!(append_everywhere(&world, &mut served, &mut workload).is_empty());
+        }
+        let late = FaultKind::CacheLostReportedLate(Duration::from_secs(1));
+        world.storage().inject(Fault::new(DiskOperation::Sync, late).with_extension("table"));
+        let new_name = name("t/0");
+        let mut creation = pin!(engine.open_partition(&new_name));
+        assert!(creation.as_mut().now_or_never().is_none());
+
+        for _ in 0..40 {
+            refused += append_everywhere(&world, &mut served, &mut workload).len();
+        }
+
+        drop(world.run(creation));
         check_after_power_cut(&world, &served);
     }
     assert!(refused > 0, "no partition was affected");

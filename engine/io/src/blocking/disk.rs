@@ -156,6 +156,9 @@ impl DiskFile for BlockingFile {
     ) -> Result<(), DiskError> {
         disk_calls::assert_writable(&bytes, position);
         let is_inline = mode == WriteMode::Durable && bytes.len() <= self.inline_bytes_max;
+        // An engine that writes inline has one shard, so no check can run during this write.
+        let may_race = mode == WriteMode::Durable && !is_inline;
+        let _running = may_race.then(|| self.calls.failed_syncs().begin());
         let write = move |file: &OpenedFile| disk_calls::write(file, &bytes, position, mode);
         let written = if is_inline {
             let path = &self.file.path;

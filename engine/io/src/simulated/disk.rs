@@ -48,6 +48,11 @@ impl SimulatedDisk {
         let performed = self.storage.perform(self.process, request, self.has_latency).await;
         performed.map_err(|error| self.failed_syncs.note(error))
     }
+
+    async fn perform_sync(&self, request: Request) -> Result<(), DiskError> {
+        let _running = self.failed_syncs.begin();
+        self.perform(request).await.map(drop)
+    }
 }
 
 impl Disk for SimulatedDisk {
@@ -112,16 +117,16 @@ impl Disk for SimulatedDisk {
     }
 
     async fn sync_directory(&self, path: &Path) -> Result<(), DiskError> {
-        self.perform(Request::SyncDirectory { path: path.into() }).await.map(drop)
+        self.perform_sync(Request::SyncDirectory { path: path.into() }).await
     }
 
     async fn sync_all(&self, files: Vec<PathBuf>) -> Result<(), DiskError> {
-        self.perform(Request::SyncAll { files }).await.map(drop)
+        self.perform_sync(Request::SyncAll { files }).await
     }
 
     async fn sync_in_place(&self, files: &[SimulatedFile]) -> Result<(), DiskError> {
         let files = files.iter().map(|file| file.file.clone()).collect();
-        self.perform(Request::SyncInPlace { files }).await.map(drop)
+        self.perform_sync(Request::SyncInPlace { files }).await
     }
 
     async fn space(&self, path: &Path) -> Result<DiskSpace, DiskError> {
@@ -169,6 +174,7 @@ impl DiskFile for SimulatedFile {
         assert!(length.is_multiple_of(BLOCK_BYTES), "{path}: a write of {length} bytes");
         self.check_writable(DiskOperation::Write, Some(position))?;
         let file = self.file.clone();
+        let _running = (mode == WriteMode::Durable).then(|| self.disk.failed_syncs.begin());
         let written = self.disk.perform(Request::Write { file, bytes, position, mode }).await;
         written.map(drop).map_err(|error| self.disk.failed_syncs.note_write(mode, error))
     }
@@ -207,7 +213,7 @@ impl DiskFile for SimulatedFile {
     }
 
     async fn sync(&self) -> Result<(), DiskError> {
-        self.disk.perform(Request::Sync { file: self.file.clone() }).await.map(drop)
+        self.disk.perform_sync(Request::Sync { file: self.file.clone() }).await
     }
 
     async fn length(&self) -> Result<u64, DiskError> {

@@ -186,7 +186,7 @@ impl DiskState {
         }
         self.check_overlap(&request);
         self.operations += 1;
-        self.syncs += u64::from(request.is_sync());
+        self.syncs += u64::from(request.operation().is_sync());
         self.written_bytes += request.written_range().map_or(0, |(_, it)| it.end - it.start);
         self.trace(|number| {
             let operation = request.operation();
@@ -195,8 +195,13 @@ impl DiskState {
         });
         let fault = self.faults.next_match(request.operation(), request.path());
         let mut duration = latency::draw(&request, &mut self.random);
-        if let Some(FaultKind::Delay(delay)) = fault {
-            duration += delay;
+        match fault {
+            Some(FaultKind::Delay(delay)) => duration += delay,
+            Some(FaultKind::CacheLostReportedLate(delay)) => {
+                self.lose_cache();
+                duration += delay;
+            }
+            _ => {}
         }
         let number = self.next_number();
         let submitted = Submitted { process, request, fault, horizon: number, completion };
@@ -229,9 +234,7 @@ impl DiskState {
         let answer = match error {
             Some(error) => {
                 if submitted.fault == Some(FaultKind::CacheLost) {
-                    let number = self.next_number();
-                    let random = &mut self.random;
-                    self.files.values_mut().for_each(|file| file.lose_unsynced(number, random));
+                    self.lose_cache();
                 }
                 self.fail(submitted.request, submitted.horizon);
                 Err(error)
@@ -240,6 +243,12 @@ impl DiskState {
         };
         let answer = answer.map_err(|source| DiskError { operation, path, position, source });
         Some((completion, answer))
+    }
+
+    fn lose_cache(&mut self) {
+        let number = self.next_number();
+        let random = &mut self.random;
+        self.files.values_mut().for_each(|file| file.lose_unsynced(number, random));
     }
 
     /// Kills the process but not the machine. Returns the operations in flight that still take

@@ -16,6 +16,9 @@ pub enum FaultKind {
     /// The device fails (EIO) and loses the unsynced writes of every file. Later syncs find nothing
     /// to do.
     CacheLost,
+    /// Like `CacheLost`, but the writes are lost as the operation starts, and it reports the error
+    /// that much later.
+    CacheLostReportedLate(Duration),
     /// The file system is full (ENOSPC).
     NoSpace,
     /// The process has no file descriptors left (EMFILE).
@@ -29,7 +32,7 @@ pub enum FaultKind {
 impl FaultKind {
     pub(super) fn error(self) -> Option<io::Error> {
         match self {
-            FaultKind::Io | FaultKind::CacheLost => Some(rustix::io::Errno::IO.into()),
+            FaultKind::Io | FaultKind::CacheLost | FaultKind::CacheLostReportedLate(_) => Some(rustix::io::Errno::IO.into()),
             FaultKind::NoSpace => Some(rustix::io::Errno::NOSPC.into()),
             FaultKind::OpenFiles => Some(rustix::io::Errno::MFILE.into()),
             FaultKind::Hang | FaultKind::Delay(_) => None,

@@ -104,11 +104,6 @@ impl Request {
         }
     }
 
-    pub(super) fn is_sync(&self) -> bool {
-        use DiskOperation::{Sync, SyncAll, SyncDirectory};
-        matches!(self.operation(), Sync | SyncAll | SyncDirectory)
-    }
-
     /// The inode and bytes a write covers.
     pub(super) fn written_range(&self) -> Option<(Inode, std::ops::Range<u64>)> {
         match self {

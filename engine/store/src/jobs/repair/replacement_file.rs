@@ -85,7 +85,7 @@ impl<'a> ReplacementFile<'a> {
         self.write_group().await?;
         let (closed, _) = self.writer.close(Some(last.chain_after())).await?;
         let path = recycled_path(&self.log.directory, closed.segment);
-        self.log.store.env.disk.failed_syncs().check_since(self.failed_syncs, &path)?;
+        self.log.store.env.disk.failed_syncs().check_since(self.failed_syncs, &path).await?;
         Ok(closed)
     }
 

@@ -254,7 +254,7 @@ impl StoredLog {
             )
             .await?;
             disk.sync_directory(directory).await?;
-            disk.failed_syncs().check_names_since(failures, directory)?;
+            disk.failed_syncs().check_names_since(failures, directory).await?;
         }
         let intent = CheckpointIntent {
             replacement: Some(replacement.clone()),

@@ -157,7 +157,8 @@ impl Store {
     }
 
     pub(crate) async fn sync_write_back(self: &Rc<Self>, batch: SyncBatch) {
-        let failed = self.sync_failure(self.env.disk.sync_in_place(batch.files()).await);
+        let synced = self.env.disk.sync_in_place(batch.files()).await;
+        let failed = self.sync_failure(synced).await;
         self.write_back.finish_sync(batch, |file, log, number, kind| match (log, &failed) {
             (Some(log), None) => log.complete(number, kind, Ok(())),
             (Some(log), Some(error)) => {

@@ -72,9 +72,11 @@ impl StoredLog {
         }
         // The rename must be durable before the header is overwritten. Under its old name, the file
         // would look foreign.
-        let synced = disk.sync_directory(&self.directory).await;
-        match synced.and_then(|()| disk.failed_syncs().check_names_since(failures, &self.directory))
-        {
+        let synced = async {
+            disk.sync_directory(&self.directory).await?;
+            disk.failed_syncs().check_names_since(failures, &self.directory).await
+        };
+        match synced.await {
             Ok(()) => self.files.recycled.extend(renamed),
             Err(error) => {
                 tracing::warn!(%error,

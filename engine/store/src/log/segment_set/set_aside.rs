@@ -214,7 +214,7 @@ impl<'a> SavedRecordsWriter<'a> {
         self.pending.resize(self.pending.len().next_multiple_of(BLOCK_BYTES), 0);
         self.write_whole_blocks().await?;
         self.file.sync().await?;
-        self.store.env.disk.failed_syncs().check_since(self.failed_syncs, &self.path)?;
+        self.store.env.disk.failed_syncs().check_since(self.failed_syncs, &self.path).await?;
         let SavedRecordsWriter { store, path, file, .. } = self;
         drop(file);
         store.env.disk.rename(&path.with_extension("new"), &path).await?;

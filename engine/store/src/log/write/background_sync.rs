@@ -63,8 +63,8 @@ impl StoredLog {
         UNSYNCED_BYTES_MAX.min(arena.capacity_bytes() / UNSYNCED_ARENA_SHARE)
     }
 
-    pub(super) fn complete_sync(self: &Rc<Self>, synced: Result<(), DiskError>) {
-        match self.store.sync_failure(synced) {
+    pub(super) fn complete_sync(self: &Rc<Self>, failure: Option<Arc<DiskError>>) {
+        match failure {
             None => {
                 self.state.borrow_mut().in_flight.complete_sync();
                 self.advance();
@@ -77,12 +77,14 @@ impl StoredLog {
 
 impl Store {
     /// Returns the error that invalidates an fsync: its own, or that of [any earlier
-    /// fsync](palisade_engine_io::FailedSyncs) on any shard.
-    pub(crate) fn sync_failure(&self, synced: Result<(), DiskError>) -> Option<Arc<DiskError>> {
-        match synced {
-            Ok(()) => self.env.disk.failed_syncs().first().cloned(),
-            Err(error) => Some(Arc::new(error)),
+    /// fsync](palisade_engine_io::FailedSyncs) on any shard. It waits for those that still run.
+    pub(crate) async fn sync_failure(&self, synced: Result<(), DiskError>) -> Option<Arc<DiskError>> {
+        if let Err(error) = synced {
+            return Some(Arc::new(error));
         }
+        let failed_syncs = self.env.disk.failed_syncs();
+        failed_syncs.wait_for_running().await;
+        failed_syncs.first().cloned()
     }
 
     /// Returns whether fsyncs may be deferred, which they may not after any has failed.

@@ -49,7 +49,7 @@ impl Store {
             WriteWork::Group { log, write } => log.write(write).await,
             WriteWork::Sync { log, file } => {
                 let synced = file.sync().await;
-                log.complete_sync(synced);
+                log.complete_sync(self.sync_failure(synced).await);
             }
             WriteWork::Frame(FrameWrite { file, bytes, position, sequence }) => {
                 let written = file.write(bytes, position, WriteMode::Durable).await;

@@ -72,7 +72,7 @@ pub(crate) async fn create_bulk_file(
     write_header(disk, &file, header).await?;
     file.sync().await?;
     disk.sync_directory(&directory.join(JOURNALS)).await?;
-    disk.failed_syncs().check_names_since(failures, &directory.join(JOURNALS))?;
+    disk.failed_syncs().check_names_since(failures, &directory.join(JOURNALS)).await?;
     // The next sync of the directory makes the marker durable. Frames do not depend on it.
     touch(disk, &marker_path(&journal, number)).await?;
     Ok(Some(file))
@@ -107,7 +107,7 @@ pub(crate) async fn recycle_pack(
         [&directory.join(JOURNALS), pack.path.parent().expect("a pack is in a directory")]
     {
         disk.sync_directory(changed).await?;
-        disk.failed_syncs().check_names_since(failures, changed)?;
+        disk.failed_syncs().check_names_since(failures, changed).await?;
     }
     touch(disk, &marker_path(&journal, wanted.number)).await?;
     Ok(Some(disk.open(&path, OpenMode::Write).await?).filter(AnyFile::is_prewritten))
@@ -129,7 +129,7 @@ pub(super) async fn shorten_bulk_file(
     let failures = disk.failed_syncs().count();
     remove(disk, &marker_path(journal, number)).await?;
     disk.sync_directory(directory).await?;
-    disk.failed_syncs().check_names_since(failures, directory)?;
+    disk.failed_syncs().check_names_since(failures, directory).await?;
     file.set_length(end.0).await?;
     file.sync().await
 }

@@ -160,7 +160,7 @@ pub(crate) async fn create_journal(
     let failures = disk.failed_syncs().count();
     disk.rename(&unfinished, &path).await?;
     disk.sync_directory(&journals).await?;
-    disk.failed_syncs().check_names_since(failures, &journals)?;
+    disk.failed_syncs().check_names_since(failures, &journals).await?;
     // Create the marker only after the name is durable. Otherwise a power cut could leave a marker
     // for a journal that never existed.
     touch(disk, &marker_path(directory, header.journal)).await?;

@@ -223,14 +223,14 @@ impl<'a> PackWriter<'a> {
             }
             io.yield_to_appends().await;
             file.sync().await?;
-            let is_synced = io.disk.failed_syncs().check_since(self.failed_syncs, &pack.path);
+            let is_synced = io.disk.failed_syncs().check_since(self.failed_syncs, &pack.path).await;
             if entry.has_frames && is_synced.is_ok() {
                 // While a bulk file has its journal header, a shorter length would count as damage.
                 file.set_length(entry.index_copies()[1].0 + index.len() as u64).await?;
             }
             drop(file);
             io.sync_directory(pack.path.parent().expect("a pack is in a directory")).await?;
-            io.disk.failed_syncs().check_since(self.failed_syncs, &pack.path)?;
+            io.disk.failed_syncs().check_since(self.failed_syncs, &pack.path).await?;
             Ok(entry)
         })
     }

@@ -156,7 +156,7 @@ pub(crate) async fn make_segment_throttled<D: Disk>(
     let filled = async {
         fill(disk, &file, header, BLOCK_BYTES as u64, throttle).await?;
         write_header(disk, &file, header, sync).await?;
-        disk.failed_syncs().check_names_since(failures, directory).map_err(MakeError::Disk)
+        disk.failed_syncs().check_names_since(failures, directory).await.map_err(MakeError::Disk)
     };
     if let Err(error) = filled.await {
         // Free the space. A failure here is harmless, because no checkpoint references the file.
@@ -192,7 +192,7 @@ pub async fn reuse_segment<D: Disk>(
         let failures = disk.failed_syncs().count();
         disk.rename(from, &path).await?;
         disk.sync_directory(directory).await?;
-        disk.failed_syncs().check_names_since(failures, directory)?;
+        disk.failed_syncs().check_names_since(failures, directory).await?;
         disk.open(&path, OpenMode::Write).await
     };
     match named.await {

@@ -107,7 +107,7 @@ impl TableFiles {
             *file = io.open(&path, OpenMode::Write).await?;
         }
         io.sync_directory(&directory.path).await?;
-        io.disk.failed_syncs().check_names_since(failures, &directory.path)?;
+        io.disk.failed_syncs().check_names_since(failures, &directory.path).await?;
         Ok(self)
     }
 
