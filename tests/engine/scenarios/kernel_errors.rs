@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use palisade_engine::io::disk::{Disk, DiskFile, OpenMode};
 use palisade_engine::io::transport::{Connection, Transport};
 use palisade_engine::io::{Environment, ShardMain, StorageFinding, ThreadOptions, probe_storage};
@@ -142,19 +143,22 @@ fn file_system_sync_reports_a_failure_that_another_program_has_consumed() {
         .expect("it starts");
 }
 
-struct TakesOneTurn;
+/// Takes this many turns at once.
+struct TakesTurns(usize);
 
-impl ShardMain for TakesOneTurn {
+impl ShardMain for TakesTurns {
     async fn run<D: Disk, T: Transport>(self, environment: Environment<D, T>) {
-        environment.runtime.busy_turn().await;
+        join_all((0..self.0).map(|_| environment.runtime.busy_turn())).await;
     }
 }
 
-/// The child process: submits one operation to a ring that has nothing else to wake it.
+/// The child process: submits operations to a ring that has nothing else to wake it. Its directory
+/// argument is their number.
 #[test]
-fn child_takes_one_turn() {
-    if Child::directory().is_some() {
-        RingRuntime::run(ThreadOptions::new(ARENA_BYTES), TakesOneTurn).expect("it starts");
+fn child_takes_turns() {
+    if let Some(turns) = Child::directory() {
+        let turns = TakesTurns(turns.to_string_lossy().parse().expect("it is a number"));
+        RingRuntime::run(ThreadOptions::new(ARENA_BYTES), turns).expect("it starts");
         Child::report("done");
     }
 }
@@ -168,9 +172,12 @@ fn submission_that_the_kernel_refuses_is_retried() {
         return;
     }
 
-    let child = Child::start_under(&strace, "kernel_errors::child_takes_one_turn", TARGET);
+    // The larger number overfills the submission queue.
+    for turns in ["1", "2000"] {
+        let child = Child::start_under(&strace, "kernel_errors::child_takes_turns", turns);
 
-    assert_eq!(child.next(), "done");
+        assert_eq!(child.next(), "done", "{turns} turns");
+    }
 }
 
 struct SendsToClosedPeer;

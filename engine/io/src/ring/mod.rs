@@ -18,6 +18,7 @@ mod outgoing;
 mod registration;
 mod retries;
 mod runtime;
+mod submission_queue;
 mod transport;
 
 #[cfg(test)]

@@ -6,17 +6,41 @@ use std::future::Future;
 use std::io;
 use std::marker::PhantomData;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use io_uring::{cqueue, opcode, squeue, types};
+use tokio::sync::oneshot;
 use tokio_uring::{InFlightOneshot, OneshotOutputTransform, UnsubmittedOneshot};
 
+use super::submission_queue::{self, EntryNumber};
 use crate::in_flight::{InFlight, Ticket};
 
 /// An operation in flight. It resolves to the kernel's result and the buffers. If it is dropped
 /// first, the ring keeps the buffers until the completion arrives.
-pub(super) type Operation<B> = InFlightOneshot<Owned<B>, ToResult<B>>;
+pub(super) enum Operation<B: 'static> {
+    Pushed(Pushed<B>),
+    /// The entry waits for room in the submission queue.
+    Waiting(oneshot::Receiver<Pushed<B>>),
+}
+
+type Pushed<B> = InFlightOneshot<Owned<B>, ToResult<B>>;
+
+impl<B: Unpin + 'static> Future for Operation<B> {
+    type Output = (io::Result<usize>, B);
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        loop {
+            match &mut *self {
+                Operation::Pushed(pushed) => return Pin::new(pushed).poll(context),
+                Operation::Waiting(waiting) => {
+                    let pushed = ready!(Pin::new(waiting).poll(context));
+                    *self = Operation::Pushed(pushed.expect("the ring outlives its tasks"));
+                }
+            }
+        }
+    }
+}
 
 /// The resources that an operation owns.
 pub(super) struct Owned<B> {
@@ -27,6 +51,7 @@ pub(super) struct Owned<B> {
 
 /// Converts a completion into the operation's result.
 pub(super) struct ToResult<B> {
+    number: EntryNumber,
     _buffers: PhantomData<B>,
 }
 
@@ -35,6 +60,7 @@ impl<B: 'static> OneshotOutputTransform for ToResult<B> {
     type StoredData = Owned<B>;
 
     fn transform_oneshot_output(self, owned: Owned<B>, completion: cqueue::Entry) -> Self::Output {
+        self.number.confirm();
         let result = completion.result();
         #[cfg(test)]
         let result = super::retries::tests::unless_refused(result);
@@ -48,7 +74,8 @@ fn errno(result: i32) -> io::Error {
     io::Error::from_raw_os_error(result.wrapping_neg())
 }
 
-/// Queues `entry` on this thread's ring. It is submitted to the kernel when the runtime parks.
+/// Queues `entry` on this thread's ring, as soon as that has room. Entries keep their order, and
+/// are submitted to the kernel when the runtime parks.
 ///
 /// # Safety
 ///
@@ -65,7 +92,30 @@ pub(super) unsafe fn submit<B: Unpin + 'static>(
     entry: squeue::Entry,
 ) -> Operation<B> {
     let owned = Owned { buffers, _ticket: in_flight.ticket() };
-    UnsubmittedOneshot::new(owned, ToResult { _buffers: PhantomData }, entry).submit()
+    if submission_queue::may_push() {
+        Operation::Pushed(push(owned, entry))
+    } else {
+        push_later(owned, entry)
+    }
+}
+
+fn push<B: 'static>(owned: Owned<B>, entry: squeue::Entry) -> Pushed<B> {
+    let to_result = ToResult { number: EntryNumber::next(), _buffers: PhantomData };
+    UnsubmittedOneshot::new(owned, to_result, entry).submit()
+}
+
+#[cold]
+fn push_later<B: 'static>(owned: Owned<B>, entry: squeue::Entry) -> Operation<B> {
+    let (sender, receiver) = oneshot::channel();
+    // An operation runs even if its future was dropped.
+    let push_entry = move || drop(sender.send(push(owned, entry)));
+    submission_queue::push_later(Box::new(push_entry), push_no_op);
+    Operation::Waiting(receiver)
+}
+
+fn push_no_op() -> Pushed<()> {
+    let owned = Owned { buffers: (), _ticket: InFlight::default().ticket() };
+    push(owned, opcode::Nop::new().build())
 }
 
 /// A yield, implemented as a no-op that passes through the ring.
@@ -242,6 +292,31 @@ mod tests {
 
         let error = end.recv().expect("the read has ended, not only its task").unwrap_err();
         assert_eq!(Errno::from_io_error(&error), Some(Errno::CANCELED));
+    }
+
+    /// Starts more operations at once than the queue holds. Most never complete or are dropped, so
+    /// they confirm no entry.
+    struct Burst;
+
+    impl ShardMain for Burst {
+        async fn run<D: Disk, T: Transport>(self, environment: Environment<D, T>) {
+            let burst = 0..3 * submission_queue::ENTRIES;
+            let timers: Vec<_> =
+                burst.clone().map(|_| begin_timer(Duration::from_secs(3600))).collect();
+            burst.for_each(|_| drop(environment.runtime.busy_turn()));
+            assert!(matches!(timers.last(), Some(Operation::Waiting(_))));
+
+            environment.runtime.busy_turn().await;
+
+            assert!(submission_queue::may_push());
+        }
+    }
+
+    #[test]
+    fn operations_beyond_the_queue_wait_for_room() {
+        if crate::conformance::has_ring() {
+            RingRuntime::run(ThreadOptions::new(4096), Burst).unwrap();
+        }
     }
 
     /// Cancels all ring operations while a timer is pending.

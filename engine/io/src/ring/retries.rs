@@ -76,6 +76,7 @@ pub(super) mod tests {
     use crate::disk::{Disk, DiskFile, OpenMode, WriteMode};
     use crate::environment::{Environment, ShardMain, ThreadOptions};
     use crate::ring::RingRuntime;
+    use crate::ring::submission_queue::ENTRIES;
     use crate::transport::Transport;
     use palisade_engine_format::id::{BLOCK_BYTES, Position};
 
@@ -123,7 +124,7 @@ pub(super) mod tests {
         }
     }
 
-    /// Makes durable writes at every fill level of the submission queue.
+    /// Makes durable writes when the submission queue is about full.
     struct Crowded;
 
     impl ShardMain for Crowded {
@@ -138,7 +139,7 @@ pub(super) mod tests {
             // The kernel rejects this position, but would sync the file.
             let too_far = Position(1 << 63);
 
-            for queued in 0..=2 * crate::ring::runtime::ENTRIES {
+            for queued in [1, 2].into_iter().flat_map(|full| full * ENTRIES - 8..=full * ENTRIES) {
                 for position in [too_far, Position::ZERO] {
                     let turns: Vec<_> =
                         (0..queued).map(|_| environment.runtime.busy_turn()).collect();

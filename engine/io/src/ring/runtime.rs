@@ -15,6 +15,7 @@ use rustix::io::Errno;
 use super::disk::{Caching, RingDisk};
 use super::operation::{RingTurn, begin_timer, cancel_all};
 use super::retries::resubmitter;
+use super::submission_queue::{self, ENTRIES};
 use super::transport::RingTransport;
 use crate::arena::Arena;
 use crate::cores::offload;
@@ -22,10 +23,6 @@ use crate::environment::{BoxedMain, Environment, ShardMain, StartError, ThreadOp
 use crate::in_flight::InFlight;
 use crate::runtime::{LocalFuture, Runtime, Turn, yield_core};
 use crate::tasks::Tasks;
-
-/// Entries are submitted when the thread parks or when this many are queued. With a longer queue, a
-/// busy thread would delay them.
-pub(super) const ENTRIES: u32 = 64;
 
 /// Each yield takes 2 to 3 µs, and a small durable write takes about 100 µs. Source:
 /// docs/STORAGE.md#shard-scheduling.
@@ -148,6 +145,7 @@ impl RingRuntime {
             tracing::warn!("some operations cannot be cancelled; leaking the ring and its buffers");
             std::mem::forget(ring);
         }
+        submission_queue::reset();
 
         if let Err(panic) = ended {
             resume_unwind(panic);
