@@ -20,7 +20,7 @@
 #[doc(inline)]
 pub use palisade_engine_io::{
     ByteStream, Environment, FailedSyncs, ShardMain, StartError, StorageFinding, SystemClock,
-    ThreadOptions, arena, clock, disk, probe_storage, runtime, tls, transport,
+    ThreadOptions, UnflushedSyncs, arena, clock, disk, probe_storage, runtime, tls, transport,
 };
 
 #[doc(inline)]

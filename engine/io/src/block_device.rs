@@ -19,6 +19,13 @@ impl BlockDevice {
         read(&Path::new("/sys/fs/ext4").join(name).join("journal_task")).map(|it| it != "<none>")
     }
 
+    /// Returns all options of an ext4, one on each line. The mount table omits those that
+    /// `tune2fs` has made the defaults.
+    pub(crate) fn ext4_options(&self) -> Option<String> {
+        let name = self.0.as_deref()?.file_name()?;
+        read(&Path::new("/proc/fs/ext4").join(name).join("options"))
+    }
+
     pub(crate) fn has_write_cache(&self) -> Option<bool> {
         self.queue("write_cache").map(|mode| mode != "write through")
     }

@@ -12,6 +12,7 @@ use std::path::Path;
 use palisade_engine_format::id::BLOCK_BYTES;
 
 use crate::block_device::BlockDevice;
+use crate::mount_options::MountOptions;
 
 /// The major and minor version of a kernel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -103,6 +104,12 @@ pub enum StorageFinding {
     /// Before Linux 6.5, ext4 without a journal does not flush the device's volatile cache after an
     /// overwrite of existing blocks. Nearly all of the engine's writes are overwrites.
     CacheNotFlushed,
+    /// With this mount option, a sync does not flush the device's volatile cache, or does nothing.
+    #[non_exhaustive]
+    FlushesTurnedOff {
+        /// The mount option.
+        option: &'static str,
+    },
     /// One sector of the device holds several blocks of the log, so a write rewrites acknowledged
     /// neighbours.
     #[non_exhaustive]
@@ -125,7 +132,7 @@ impl StorageFinding {
         match self {
             StorageFinding::InMemory { .. } => "directory_in_memory",
             StorageFinding::NotLocal { .. } => "directory_on_network",
-            StorageFinding::CacheNotFlushed => "cache_not_flushed",
+            StorageFinding::CacheNotFlushed | StorageFinding::FlushesTurnedOff { .. } => "cache_not_flushed",
             StorageFinding::SectorsTooLarge { .. } => "sectors_too_large",
             StorageFinding::CopyOnWrite { .. } => "copy_on_write",
         }
@@ -137,6 +144,13 @@ impl StorageFinding {
         !matches!(self, StorageFinding::CopyOnWrite { .. })
     }
 
+    /// Returns whether this is a disk whose syncs are known not to flush, which the engine refuses
+    /// by default. A file system in memory is not one: nobody expects it to survive a power cut.
+    #[must_use]
+    pub fn skips_flushes(&self) -> bool {
+        matches!(self, StorageFinding::CacheNotFlushed | StorageFinding::FlushesTurnedOff { .. })
+    }
+
     /// Returns what the operator can do about it.
     #[must_use]
     pub fn advice(&self) -> &'static str {
@@ -146,6 +160,9 @@ impl StorageFinding {
             }
             StorageFinding::CacheNotFlushed => {
                 "give the file system a journal (tune2fs -O has_journal), or run Linux 6.5 or later"
+            }
+            StorageFinding::FlushesTurnedOff { .. } => {
+                "mount the file system without that option, or use another one"
             }
             StorageFinding::SectorsTooLarge { .. } => {
                 "use a device with sectors of at most 4096 bytes"
@@ -172,6 +189,11 @@ impl fmt::Display for StorageFinding {
                 "is on ext4 without a journal, where this kernel does not flush the device's write \
                  cache: a power cut can lose acknowledged records",
             ),
+            StorageFinding::FlushesTurnedOff { option } => write!(
+                f,
+                "is on a file system that is mounted with `{option}`, so a sync does not flush \
+                 the disk: a power cut can lose acknowledged records"
+            ),
             StorageFinding::SectorsTooLarge { sector_bytes } => write!(
                 f,
                 "is on a device with sectors of {sector_bytes} bytes: a power cut during a write \
@@ -189,8 +211,8 @@ impl fmt::Display for StorageFinding {
 /// Examines the file system and the device that hold `directory`. An empty result means that no
 /// problem is known.
 ///
-/// The call blocks for a few system calls and writes nothing. `Engine::open`
-/// logs these findings but still opens the directory.
+/// The call blocks for a few system calls and writes nothing. `Engine::open` logs these findings,
+/// and by default refuses a directory whose storage [skips flushes](StorageFinding::skips_flushes).
 ///
 /// ```
 /// # mod palisade_engine { pub use palisade_engine_io as io; }
@@ -215,23 +237,44 @@ struct Storage {
     has_journal: Option<bool>,
     has_write_cache: Option<bool>,
     sector_bytes: Option<u32>,
+    /// The mount option with which a sync does not flush the device's cache.
+    skips_flushes_by: Option<&'static str>,
+    /// The mount option with which a sync does nothing.
+    skips_syncs_by: Option<&'static str>,
 }
 
 impl Storage {
     fn under(directory: &Path) -> io::Result<Storage> {
-        let device = BlockDevice::of(fs::metadata(directory)?.st_dev());
-        Ok(Storage {
+        let (storage, options) = Storage::of_mount(directory)?;
+        // An overlay writes to another file system, which a container usually cannot see.
+        let upper = options.upper_directory().and_then(|upper| Storage::of_mount(upper).ok());
+        let below = upper.map_or(storage, |(upper, _)| upper);
+        Ok(Storage { skips_syncs_by: storage.skips_syncs_by, ..below })
+    }
+
+    fn of_mount(directory: &Path) -> io::Result<(Storage, MountOptions)> {
+        let number = fs::metadata(directory)?.st_dev();
+        let device = BlockDevice::of(number);
+        let mut options = MountOptions::of(directory, number);
+        options.add_lines(&device.ext4_options().unwrap_or_default());
+        let storage = Storage {
             file_system: FileSystem::of(&rustix::fs::statfs(directory)?),
             kernel: KernelVersion::running(),
             has_journal: device.has_ext4_journal(),
             has_write_cache: device.has_write_cache(),
             sector_bytes: device.sector_bytes(),
-        })
+            skips_flushes_by: options.skipping_flushes(),
+            skips_syncs_by: options.skipping_syncs(),
+        };
+        Ok((storage, options))
     }
 
     fn findings(self) -> Vec<StorageFinding> {
+        let may_cache = self.has_write_cache != Some(false);
+        let option = self.skips_syncs_by.or(self.skips_flushes_by.filter(|_| may_cache));
+        let of_mount = option.map(|option| StorageFinding::FlushesTurnedOff { option });
         let skips_flushes = self.has_journal == Some(false)
-            && self.has_write_cache != Some(false)
+            && may_cache
             && self.kernel < KernelVersion::EXT4_ALWAYS_FLUSHES;
         let of_file_system = match self.file_system {
             FileSystem::Ext4 => skips_flushes.then_some(StorageFinding::CacheNotFlushed),
@@ -246,7 +289,7 @@ impl Storage {
         let too_large = self.sector_bytes.filter(|bytes| *bytes as usize > BLOCK_BYTES);
         let of_device =
             too_large.map(|bytes| StorageFinding::SectorsTooLarge { sector_bytes: bytes });
-        of_file_system.into_iter().chain(of_device).collect()
+        of_mount.into_iter().chain(of_file_system).chain(of_device).collect()
     }
 }
 
@@ -260,6 +303,8 @@ mod tests {
         has_journal: Some(false),
         has_write_cache: Some(true),
         sector_bytes: Some(4096),
+        skips_flushes_by: None,
+        skips_syncs_by: None,
     };
 
     fn codes(storage: Storage) -> Vec<&'static str> {
@@ -279,6 +324,18 @@ mod tests {
         ] {
             assert_eq!(safe.findings(), [], "{safe:?}");
         }
+    }
+
+    #[test]
+    fn skipped_flushes_are_harmless_without_a_write_cache_but_skipped_syncs_are_not() {
+        let safe = Storage { has_journal: Some(true), ..AT_RISK };
+        let no_barrier = Storage { skips_flushes_by: Some("nobarrier"), ..safe };
+        let volatile = Storage { skips_syncs_by: Some("volatile"), ..safe };
+        let without_cache = |storage| Storage { has_write_cache: Some(false), ..storage };
+
+        assert_eq!(codes(no_barrier), ["cache_not_flushed"]);
+        assert_eq!(without_cache(no_barrier).findings(), []);
+        assert_eq!(codes(without_cache(volatile)), ["cache_not_flushed"]);
     }
 
     #[test]

@@ -73,6 +73,14 @@ impl EngineBuilder {
         self
     }
 
+    /// Sets whether to accept a disk whose syncs are known not to flush; see
+    /// [`EngineConfig::allows_unflushed_syncs`].
+    #[must_use]
+    pub fn allow_unflushed_syncs(mut self, is_allowed: bool) -> EngineBuilder {
+        self.config.allows_unflushed_syncs = is_allowed;
+        self
+    }
+
     /// Sets the segment sizes and retention of partitions that [`Engine::open_partition`] creates.
     ///
     /// Existing partitions keep their settings; change those with

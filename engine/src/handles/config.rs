@@ -69,6 +69,10 @@ pub struct EngineConfig {
     /// Whether disk reads verify payload checksums by default; `true` by default. Header checksums
     /// are always verified. See [`Verification`](crate::Verification) for the trade-off.
     pub verify_payloads: bool,
+    /// Whether to open a directory on a disk whose syncs are known not to flush, such as ext4 with
+    /// `nobarrier`. A power cut can then lose acknowledged records. With `false`, the default,
+    /// opening fails with [`OpenError::UnflushedSyncs`](super::OpenError::UnflushedSyncs).
+    pub allows_unflushed_syncs: bool,
     /// The settings of partitions that [`Engine::open_partition`](super::Engine::open_partition)
     /// creates. Existing partitions keep their own.
     pub settings: PartitionSettings,
@@ -102,6 +106,7 @@ impl EngineConfig {
             arena_bytes: ARENA_BYTES_DEFAULT,
             limits: ShardLimits::default(),
             verify_payloads: true,
+            allows_unflushed_syncs: false,
             settings: PartitionSettings::default(),
             coordinator: None,
             storage: None,

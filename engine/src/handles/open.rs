@@ -19,7 +19,7 @@ use palisade_engine_io::ring::RingRuntime;
 use palisade_engine_io::runtime::LocalFuture;
 use palisade_engine_io::transport::Transport;
 use palisade_engine_io::{
-    Environment, FailedSyncs, ShardMain, StartError, SystemClock, ThreadOptions,
+    Environment, FailedSyncs, ShardMain, StartError, SystemClock, ThreadOptions, UnflushedSyncs,
 };
 use palisade_engine_store::{
     FileBudget, FileIo, JournalFault, OpenLogError, ParentSyncs, SetAside, reshard,
@@ -252,6 +252,10 @@ impl Engine {
 fn lock_directory(config: EngineConfig) -> Result<(EngineConfig, Arc<Lock>), OpenError> {
     let mut config = bounded(config);
     config.data_directory = absolute(&config.data_directory)?;
+    if !config.allows_unflushed_syncs {
+        UnflushedSyncs::check(&config.data_directory, probe_storage)
+            .map_err(OpenError::UnflushedSyncs)?;
+    }
     let lock = Arc::new(Lock::take(&config.data_directory)?);
     Ok((config, lock))
 }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use palisade_engine_format::FormatError;
 use palisade_engine_format::id::StorageId;
-use palisade_engine_io::StartError;
 use palisade_engine_io::disk::DiskError;
+use palisade_engine_io::{StartError, UnflushedSyncs};
 use palisade_engine_store::OpenLogError;
 
 /// An error from opening an engine. Partitions that were already recovered stay recovered, and no
@@ -21,6 +21,9 @@ pub enum OpenError {
         /// Each unmet requirement, with its remedy.
         missing: Vec<String>,
     },
+    /// The disk's syncs are known not to flush. Nothing was written.
+    #[error("{0}; or accept that risk with `EngineBuilder::allow_unflushed_syncs`")]
+    UnflushedSyncs(UnflushedSyncs),
     /// Another engine has the directory open.
     #[error(
         "{} is in use by another process or engine; stop it or choose another directory",

@@ -8,6 +8,7 @@ use std::process::Command;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use palisade_engine::error::OpenError;
 use palisade_engine::io::disk::{Disk, DiskFile, OpenMode};
 use palisade_engine::io::transport::{Connection, Transport};
 use palisade_engine::io::{Environment, ShardMain, StorageFinding, ThreadOptions, probe_storage};
@@ -41,18 +42,18 @@ fn succeeds(command: &mut Command) -> bool {
     is_done
 }
 
-/// A file system in memory, mounted until dropped.
-struct InMemory(tempfile::TempDir);
+/// A file system without a device, mounted until dropped.
+struct WithoutDevice(tempfile::TempDir);
 
-impl InMemory {
-    fn mount(kind: &str, options: &str) -> Option<InMemory> {
+impl WithoutDevice {
+    fn mount(kind: &str, options: &str) -> Option<WithoutDevice> {
         let at = tempfile::tempdir_in(TARGET).expect("the target directory takes files");
         succeeds(Command::new("mount").args(["-t", kind, "-o", options, kind]).arg(at.path()))
-            .then(|| InMemory(at))
+            .then(|| WithoutDevice(at))
     }
 }
 
-impl Drop for InMemory {
+impl Drop for WithoutDevice {
     fn drop(&mut self) {
         succeeds(Command::new("umount").arg("--lazy").arg(self.0.path()));
     }
@@ -65,7 +66,7 @@ fn codes(directory: &Path) -> Vec<&'static str> {
 #[test]
 fn memory_file_system_without_a_size_is_reported_and_is_not_full() {
     for (kind, options) in [("tmpfs", "size=0"), ("ramfs", "rw")] {
-        let Some(mounted) = InMemory::mount(kind, options) else { return };
+        let Some(mounted) = WithoutDevice::mount(kind, options) else { return };
         let mut config = RealWorld::config(&mounted.0.path().join("data"));
         config.io = IoChoice::Auto;
         let engine = Engine::open(config).expect("the open succeeds");
@@ -89,6 +90,59 @@ fn large_sectors_are_reported_and_ordinary_ext4_is_not() {
     let large = FileSystem { arguments, sector_bytes: 8192, ..XFS };
     let Some(large) = Mounted::make(large, TARGET) else { return };
     assert_eq!(codes(large.path()), ["sectors_too_large"]);
+}
+
+/// Checks that a new data directory under `mounted` opens only if the caller accepts the risk.
+fn check_refused(mounted: &Path, option: &str) {
+    let directory = mounted.join("new/data");
+    let mut config = RealWorld::config(&directory);
+    config.io = IoChoice::Auto;
+
+    let refused = Engine::open(config.clone()).expect_err("the syncs do not flush");
+
+    assert!(matches!(refused, OpenError::UnflushedSyncs(_)), "{refused:?}");
+    assert!(refused.to_string().contains(option), "{refused}");
+    assert!(!mounted.join("new").exists(), "the refusal has changed the disk");
+    config.allows_unflushed_syncs = true;
+    let engine = Engine::open(config).expect("the risk is accepted");
+    run_real(engine.close()).expect("it closes");
+}
+
+#[test]
+fn ext4_without_barriers_is_refused_unless_the_caller_allows_it() {
+    let ext4 = FileSystem { bytes: 256 << 20, ..EXT4 };
+    for options in ["nobarrier", "barrier=0"] {
+        let Some(mounted) = Mounted::make(FileSystem { options, ..ext4 }, TARGET) else { return };
+        check_refused(mounted.path(), "nobarrier");
+    }
+
+    // The mount table does not show an option that is the file system's default.
+    let Some(mounted) = Mounted::make(ext4, TARGET) else { return };
+    let source = Command::new("findmnt").args(["-no", "SOURCE"]).arg(mounted.path()).output();
+    let device = String::from_utf8(source.expect("findmnt runs").stdout).expect("it is UTF-8");
+    if succeeds(Command::new("umount").arg(mounted.path()))
+        && succeeds(Command::new("tune2fs").args(["-o", "nobarrier", device.trim()]))
+        && succeeds(Command::new("mount").arg(device.trim()).arg(mounted.path()))
+    {
+        check_refused(mounted.path(), "nobarrier");
+    }
+}
+
+#[test]
+fn overlay_is_refused_if_it_or_its_upper_file_system_skips_flushes() {
+    for (below, own, cause) in [("rw", "volatile", "volatile"), ("nobarrier", "rw", "nobarrier")] {
+        let ext4 = FileSystem { options: below, bytes: 256 << 20, ..EXT4 };
+        let Some(mounted) = Mounted::make(ext4, TARGET) else { return };
+        let layers = ["lowerdir", "upperdir", "workdir"].map(|layer| {
+            let directory = mounted.path().join(layer);
+            std::fs::create_dir(&directory).expect("the file system is new");
+            format!("{layer}={}", directory.display())
+        });
+        let options = format!("{own},{}", layers.join(","));
+        let Some(overlay) = WithoutDevice::mount("overlay", &options) else { return };
+
+        check_refused(overlay.0.path(), cause);
+    }
 }
 
 /// Writes through the page cache to a full thin-provisioned device, and lets another program
@@ -130,7 +184,7 @@ impl ShardMain for LosesWriteBack {
 
 #[test]
 fn file_system_sync_reports_a_failure_that_another_program_has_consumed() {
-    let Some(thin) = InMemory::mount("tmpfs", "size=8m") else { return };
+    let Some(thin) = WithoutDevice::mount("tmpfs", "size=8m") else { return };
     // Without a journal, the failure does not make the whole file system read-only.
     let arguments = &["-q", "-F", "-b", "4096", "-O", "^has_journal"];
     let kind = FileSystem { arguments, options: "errors=continue", ..EXT4 };
