@@ -718,7 +718,8 @@ impl Partition {
     /// # Errors
     ///
     /// Returns a [`ChangeError`], which is [`ChangeError::OutOfRange`] if `to` is above
-    /// `committed`.
+    /// `committed`, and [`ChangeError::OpenTransaction`] if it is only above the
+    /// [stable offset](Self::stable_offset).
     ///
     /// # Examples
     ///

@@ -19,7 +19,7 @@ use super::log::{LogState, PartitionLog};
 use super::read::ROUND_RETRY_AFTER;
 use super::schedule::task_flags::Task;
 use super::schedule::watch_lists::Duty;
-use super::transactions::Replayer;
+use super::transactions::{REPLAY_RETRY_AFTER, Replayer};
 
 /// How often retention checks whether the coordinator has confirmed its limits.
 const CONFIRMATION_PAUSE: Duration = Duration::from_millis(100);
@@ -44,9 +44,10 @@ impl PartitionLog {
         to: Offset,
     ) -> Result<Offset, ChangeError> {
         self.check_change(&self.state.borrow())?;
+        self.state.borrow().check_trim(to)?;
+        self.state.borrow().check_stable(to)?;
         let led = self.state.borrow().role.leader().map(Leader::epoch);
         let Some(epoch) = led else { return self.trim_to(&change, to).await };
-        self.state.borrow().check_trim(to)?;
         // Slow followers must not hold up a promise or a handover.
         drop(change);
         self.trim_quorum(epoch, to).await
@@ -69,7 +70,7 @@ impl PartitionLog {
             self.state.borrow_mut().sequencer.trim(to);
             self.publish(&self.state.borrow());
             if self.status.has_transactions() {
-                // The trim may have taken an open transaction away.
+                // The owner may have trimmed a transaction whose end has not arrived here yet.
                 self.tail_moved.notify_waiters();
             }
             // A follower may have become the owner since it began this trim.
@@ -170,9 +171,8 @@ impl PartitionLog {
         let now = self.context.retention_time();
         let expiry = self.stored.expiry(now);
         let is_due = expiry.needs_roll || expiry.start.is_some();
-        let watermarks = state.sequencer.watermarks();
-        // A pass may fail, and a commit may let a segment expire.
-        if is_due || watermarks.committed < watermarks.log_end {
+        // A pass may fail, and a commit or the end of a transaction may let a segment expire.
+        if is_due || state.sequencer.stable() < state.sequencer.watermarks().log_end {
             self.watch(Duty::Retention);
         }
         if is_due {
@@ -365,6 +365,19 @@ impl LogState {
         let start = watermarks.log_start;
         let end = watermarks.committed;
         if to > end { Err(ChangeError::OutOfRange { offset: to, start, end }) } else { Ok(start) }
+    }
+
+    /// Rejects a trim of records that no reader could see yet. Only the owner checks this, because
+    /// a follower may learn of a trim before it learns of a transaction's end.
+    fn check_stable(&self, to: Offset) -> Result<(), ChangeError> {
+        let stable = self.sequencer.stable();
+        if to <= stable {
+            return Ok(());
+        }
+        match self.sequencer.transactions().and_then(|table| table.unreplayed()) {
+            Some(_) => Err(ChangeError::Busy { retry_after: REPLAY_RETRY_AFTER }),
+            None => Err(ChangeError::OpenTransaction { stable }),
+        }
     }
 }
 

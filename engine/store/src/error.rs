@@ -44,6 +44,16 @@ pub enum ChangeError {
         /// The lowest offset that the log can be truncated to.
         end: Offset,
     },
+    /// The trim would delete records that an open transaction still hides from readers. Trim to
+    /// `stable` at most, or repeat the trim when that transaction has ended.
+    #[error(
+        "an open transaction hides the records from offset {stable} on, so nobody has read them; \
+         trim up to that offset, or wait for the transaction's end"
+    )]
+    OpenTransaction {
+        /// The stable offset, which is the highest offset allowed.
+        stable: Offset,
+    },
     /// The change needs a log without records. Trim it to `log_end` first.
     #[error("the log has records, from offset {log_start} to {log_end}")]
     NotEmpty {

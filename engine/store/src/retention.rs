@@ -1,7 +1,7 @@
 //! The retention policy: decides which closed segments have expired by size or age, and when the
 //! active segment must roll. The deletion itself is an ordinary trim.
 //!
-//! No I/O and no clock. Records at or above the high watermark never expire, and records with an
+//! No I/O and no clock. Records at or above the stable offset never expire, and records with an
 //! unknown time never expire by age.
 
 use std::time::Duration;
@@ -23,8 +23,8 @@ pub struct Expiry {
 /// How much data a partition retains, and for how long. The default retains everything.
 ///
 /// Retention deletes whole closed segments, oldest first, when either limit is exceeded. It never
-/// deletes uncommitted records. The owner applies it about every ten seconds, and followers repeat
-/// the owner's deletions.
+/// deletes records that are uncommitted, or that an open transaction hides from readers. The owner
+/// applies it about every ten seconds, and followers repeat the owner's deletions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RetentionLimits {
     /// The size to retain, in bytes. The oldest segment is deleted only if the rest of the log is
@@ -73,7 +73,7 @@ pub fn retained_start(
     limits: RetentionLimits,
     closed: &[SegmentSpan],
     active_bytes: u64,
-    committed: Offset,
+    stable: Offset,
     now: WallTime,
 ) -> Option<Offset> {
     let mut total: u64 = active_bytes + closed.iter().map(|segment| segment.bytes).sum::<u64>();
@@ -83,7 +83,7 @@ pub fn retained_start(
         // configured size.
         let left = total - segment.bytes;
         let too_large = limits.bytes_max.is_some_and(|bytes_max| left >= bytes_max);
-        if segment.end > committed || !(too_large || is_older(segment.last_time, limits, now)) {
+        if segment.end > stable || !(too_large || is_older(segment.last_time, limits, now)) {
             break;
         }
         total = left;

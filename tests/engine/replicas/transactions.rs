@@ -310,8 +310,9 @@ fn follower_that_is_reset_into_transactions_hides_the_aborted_one() {
             write(cluster, 0, id(2, 1), "tea").await;
             let start = write(cluster, 0, id(1, 1), "sugar").await;
             write(cluster, 0, id(2, 1), "milk").await;
-            cluster.replica(0).trim(start).await.unwrap();
             end(cluster, 0, id(1, 1), Abort).await;
+            end(cluster, 0, id(2, 1), Commit).await;
+            cluster.replica(0).trim(start).await.unwrap();
         });
         // After a restart, the tail cache cannot supply the trimmed batches.
         cluster.kill(0);
@@ -320,9 +321,8 @@ fn follower_that_is_reset_into_transactions_hides_the_aborted_one() {
 
         cluster.run(async {
             cluster.elect_and_wait(0, set).await;
-            check_all(cluster, 0, &[]).await;
+            check_all(cluster, 0, &["milk"]).await;
             cluster.elect_and_wait(2, set).await;
-            end(cluster, 2, id(2, 1), Commit).await;
             check_all(cluster, 2, &["milk"]).await;
         });
     });

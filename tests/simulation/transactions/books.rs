@@ -108,6 +108,16 @@ impl Books {
         };
     }
 
+    /// Records a journal's log start. An attempt that has lost a write before its writer asked for
+    /// a commit must have been aborted by then.
+    pub(super) fn note_start(&self, log: usize, start: Offset) {
+        for (_, attempt) in self.places.borrow().range((log, Offset::ZERO)..(log, start)) {
+            if self.attempts.borrow()[*attempt].outcome == Outcome::Undecided {
+                self.learn(*attempt, Outcome::Aborted);
+            }
+        }
+    }
+
     /// Checks a batch from a stable read, and returns its entry.
     pub(super) fn observe(&self, log: usize, batch: &StoredBatch) -> Option<Entry> {
         let Some((offset, record)) = batch.full_records().expect("it is not compressed").next()

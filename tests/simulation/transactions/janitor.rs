@@ -1,9 +1,10 @@
-//! The changes and faults beside the transactions: trims, compaction, closed logs, a full disk, and
-//! ends that arrive late.
+//! The changes and faults beside the transactions: trims, retention, compaction, closed logs, a
+//! full disk, and ends that arrive late.
 
 use fastrand::Rng;
-use palisade_engine::Offset;
+use palisade_engine::error::ChangeError;
 use palisade_engine::transactions::Phase;
+use palisade_engine::{Offset, Setting};
 
 use super::bank::{ACCOUNTS, Bank, DISK_BYTES, JOURNALS, LOGS};
 
@@ -11,11 +12,29 @@ pub(super) async fn run(bank: &Bank<'_>, mut random: Rng) {
     let storage = bank.world.storage();
     loop {
         bank.pause(&mut random, 250).await;
-        match random.u8(..10) {
+        match random.u8(..11) {
             0..2 => {
-                let journal = bank.log(JOURNALS[random.usize(..2)]).await;
-                let to = Offset(random.u64(..=journal.watermarks().committed.0));
-                journal.trim(to).await.iter().for_each(|_| bank.books.reach("trim"));
+                let log = JOURNALS[random.usize(..2)];
+                let journal = bank.log(log).await;
+                // Open transactions are close to the end.
+                let end = journal.watermarks().committed.0;
+                let distance_max = if random.bool() { end } else { end.min(4) };
+                let to = Offset(end - random.u64(..=distance_max));
+                match journal.trim(to).await {
+                    Ok(_) => bank.books.reach("trim"),
+                    Err(ChangeError::OpenTransaction { .. }) => bank.books.reach("refused trim"),
+                    Err(_) => {}
+                }
+                bank.books.note_start(log, journal.watermarks().log_start);
+            }
+            10 => {
+                let log = JOURNALS[random.usize(..2)];
+                let journal = bank.log(log).await;
+                drop(journal.roll().await);
+                drop(journal.set(Setting::RetentionBytes(Some(0))).await);
+                journal.apply_retention().await.iter().for_each(|_| bank.books.reach("retention"));
+                bank.books.note_start(log, journal.watermarks().log_start);
+                drop(journal.set(Setting::RetentionBytes(None)).await);
             }
             2..6 => {
                 let accounts = bank.log(ACCOUNTS[random.usize(..2)]).await;

@@ -320,8 +320,9 @@ impl StoredLog {
         let (spans, active_bytes) = state.retention_spans();
         let unrolled = || state.unrolled_times(&self.store);
         let oldest = unrolled().chain(state.oldest_closed_time());
+        let stable = self.listener().map_or(Offset::ZERO, |listener| listener.stable_offset());
         Expiry {
-            start: retained_start(limits, &spans, active_bytes, self.demand().committed, now),
+            start: retained_start(limits, &spans, active_bytes, stable, now),
             needs_roll: unrolled().any(|time| must_roll_for_age(limits, time, now)),
             next: oldest.filter_map(|time| limits.expiry_of(time)).min(),
         }

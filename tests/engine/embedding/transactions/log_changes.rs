@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use palisade_engine::error::ChangeError;
-use palisade_engine::{Isolation, Offset, Partition, Read, Record, RecordBatch, offline};
+use palisade_engine::{Isolation, Offset, Partition, Read, Record, RecordBatch, Setting, offline};
 use palisade_tests::keyed_log::compacted;
 use palisade_tests::{RealWorld, World};
 
-use super::{NOTHING, Shop, append, record, values};
+use super::{Shop, append, record, values};
 use crate::TARGET;
 
 /// Returns a record whose key is the first letter of its value.
@@ -30,8 +30,9 @@ async fn batches_with_a_role(partition: &Partition) -> usize {
 
 on_both_disks!(
     compaction_replaces_only_with_committed_records,
-    trim_may_cut_into_transactions,
-    trim_of_an_open_transaction_releases_the_readers,
+    trim_may_cut_into_ended_transactions,
+    trim_stops_at_an_open_transaction,
+    retention_waits_for_an_open_transaction,
     truncation_stops_at_the_last_transaction,
     log_that_starts_anew_keeps_its_transactions_apart,
 );
@@ -68,7 +69,7 @@ fn compaction_replaces_only_with_committed_records(world: &impl World) {
     assert_eq!(world.run(values(&Shop::open(world).invoices)), ["a1", "b2"]);
 }
 
-fn trim_may_cut_into_transactions(world: &impl World) {
+fn trim_may_cut_into_ended_transactions(world: &impl World) {
     let shop = Shop::open(world);
     world.run(async {
         let mut first = shop.producer("first").await;
@@ -77,13 +78,11 @@ fn trim_may_cut_into_transactions(world: &impl World) {
         let mut committed = shop.write(&mut second, "tea").await;
         aborted.append(&shop.invoices, record("sugar")).await.unwrap();
         committed.append(&shop.invoices, record("milk")).await.unwrap();
+        aborted.abort().await.unwrap();
+        committed.commit().await.unwrap();
 
         shop.invoices.trim(Offset(2)).await.unwrap();
 
-        assert_eq!(shop.invoices.stable_offset(), Offset(2));
-        aborted.abort().await.unwrap();
-        assert_eq!(values(&shop.invoices).await, NOTHING);
-        committed.commit().await.unwrap();
         assert_eq!(values(&shop.invoices).await, ["milk"]);
         shop.transactions.close().await;
     });
@@ -91,21 +90,38 @@ fn trim_may_cut_into_transactions(world: &impl World) {
     assert_eq!(world.run(values(&Shop::open(world).invoices)), ["milk"]);
 }
 
-fn trim_of_an_open_transaction_releases_the_readers(world: &impl World) {
+fn trim_stops_at_an_open_transaction(world: &impl World) {
     let shop = Shop::open(world);
     world.run(async {
         let mut producer = shop.producer("billing").await;
-        let mut transaction = shop.write(&mut producer, "coffee").await;
-        let behind = append(&shop.invoices, "behind").await;
+        append(&shop.invoices, "before").await;
+        let mut transaction = shop.write(&mut producer, "debit").await;
 
-        let (waited, trimmed) =
-            tokio::join!(biased; shop.invoices.wait_for(behind), shop.invoices.trim(behind));
+        let refused = shop.invoices.trim(Offset(2)).await;
 
-        assert_eq!((waited.unwrap().log_start, trimmed.unwrap()), (behind, behind));
-        transaction.append(&shop.invoices, record("sugar")).await.unwrap();
-        assert_eq!(values(&shop.invoices).await, ["behind"]);
-        transaction.abort().await.unwrap();
-        assert_eq!(values(&shop.invoices).await, ["behind"]);
+        assert!(matches!(refused, Err(ChangeError::OpenTransaction { stable: Offset(1) })));
+        assert_eq!(values(&shop.invoices).await, ["before"]);
+        assert_eq!(shop.invoices.trim(Offset(1)).await.unwrap(), Offset(1));
+        transaction.append(&shop.invoices, record("credit")).await.unwrap();
+        transaction.commit().await.unwrap();
+        assert_eq!(values(&shop.invoices).await, ["debit", "credit"]);
+    });
+}
+
+fn retention_waits_for_an_open_transaction(world: &impl World) {
+    let shop = Shop::open(world);
+    world.run(async {
+        let log = &shop.invoices;
+        let mut producer = shop.producer("billing").await;
+        let transaction = shop.write(&mut producer, "debit").await;
+        log.roll().await.unwrap();
+        append(log, "behind").await;
+        log.set(Setting::RetentionBytes(Some(0))).await.unwrap();
+
+        assert_eq!(log.apply_retention().await.unwrap(), Offset(0));
+
+        transaction.commit().await.unwrap();
+        assert_eq!(log.apply_retention().await.unwrap(), Offset(1));
     });
 }
 
@@ -134,12 +150,12 @@ fn log_that_starts_anew_keeps_its_transactions_apart(world: &impl World) {
     let shop = Shop::open(world);
     world.run(async {
         let mut producer = shop.producer("billing").await;
-        let mut transaction = shop.write(&mut producer, "coffee").await;
-        shop.invoices.trim(Offset(1)).await.unwrap();
+        shop.write(&mut producer, "coffee").await.abort().await.unwrap();
+        shop.invoices.trim(shop.invoices.watermarks().committed).await.unwrap();
 
         shop.invoices.start_at(Offset(100)).await.unwrap();
 
-        transaction.append(&shop.invoices, record("sugar")).await.unwrap();
+        let transaction = shop.write(&mut producer, "sugar").await;
         assert_eq!(shop.invoices.stable_offset(), Offset(100));
         transaction.abort().await.unwrap();
         shop.write(&mut producer, "tea").await.commit().await.unwrap();

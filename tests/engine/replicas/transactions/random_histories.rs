@@ -108,10 +108,7 @@ impl History {
                 self.elect();
             }
             6 | 7 => self.replace_owner_that_is_still_writing(producer),
-            8 => {
-                let to = Offset(self.random.u64(..=self.owner().watermarks().committed.0));
-                self.cluster.run(self.owner().trim(to)).expect("a quorum is up");
-            }
+            8 => self.trim(),
             9 if node < 3 => self.damage_and_repair(self.nodes[node]),
             // The pass goes on beside the next steps.
             10..13 => drop(self.owner().compact().now_or_never()),
@@ -131,6 +128,18 @@ impl History {
         let micros = [100, 3_000, 3_000, 50_000, 50_000, 15_000_000][self.random.usize(..6)];
         self.cluster.run(self.cluster.sleep(Duration::from_micros(self.random.u64(..micros))));
         self.check(self.nodes[node % 3]).expect("the log is readable");
+    }
+
+    fn trim(&mut self) {
+        let to = Offset(self.random.u64(..=self.owner().watermarks().committed.0));
+        let stable = self.owner().stable_offset();
+        let mut transactions = self.records.range(..to).filter_map(|(_, (_, id))| *id);
+        let has_open = transactions.any(|id| !self.decisions.contains_key(&id));
+
+        match self.cluster.run(self.owner().trim(to)) {
+            Ok(_) => assert!(!has_open, "the trim to {to} has cut an open transaction"),
+            Err(error) => assert!(to > stable, "a quorum is up: {error}"),
+        }
     }
 
     fn new_value(&mut self) -> String {
