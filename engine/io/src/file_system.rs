@@ -132,7 +132,9 @@ impl StorageFinding {
         match self {
             StorageFinding::InMemory { .. } => "directory_in_memory",
             StorageFinding::NotLocal { .. } => "directory_on_network",
-            StorageFinding::CacheNotFlushed | StorageFinding::FlushesTurnedOff { .. } => "cache_not_flushed",
+            StorageFinding::CacheNotFlushed | StorageFinding::FlushesTurnedOff { .. } => {
+                "cache_not_flushed"
+            }
             StorageFinding::SectorsTooLarge { .. } => "sectors_too_large",
             StorageFinding::CopyOnWrite { .. } => "copy_on_write",
         }

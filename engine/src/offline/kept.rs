@@ -15,6 +15,8 @@ use palisade_engine_io::open_regular;
 use palisade_engine_store::{SET_ASIDE, parse_kept_name};
 use rustix::fs::OFlags;
 
+use super::visibility::{BatchStatus, OutcomeScan, Outcomes};
+
 /// A file of records that a replica truncated from its log after an unclean election, in which an
 /// operator accepted the loss of data.
 ///
@@ -89,31 +91,75 @@ impl KeptFile {
     }
 
     /// Opens the file to read its batches in order. Records that were already damaged in the log
-    /// are not in the file.
+    /// are not in the file. This reads the file once, to find how its transactions ended.
     ///
     /// # Errors
     ///
-    /// Returns [`KeptError::Io`] if the file cannot be opened.
+    /// Returns [`KeptError::Io`] if the file cannot be read.
     pub fn batches(&self) -> Result<KeptBatches, KeptError> {
-        let file = open_regular(&self.path, OFlags::RDONLY).map_err(io_error(&self.path))?;
-        let length_bytes = file.metadata().map_err(io_error(&self.path))?.len();
-        let path = self.path.clone();
-        let file = BufReader::new(file);
-        Ok(KeptBatches { path, file, position: Position::ZERO, length_bytes })
+        let mut scan = OutcomeScan::default();
+        for batch in BatchFile::open(&self.path)? {
+            match batch {
+                Ok(batch) => scan.add(&batch),
+                // The second reading reports the damage, after the batches before it.
+                Err(KeptError::Damaged { .. }) => break,
+                Err(error) => return Err(error),
+            }
+        }
+        let file = BatchFile::open(&self.path)?;
+        Ok(KeptBatches { file, outcomes: scan.finish(), log_start: self.start })
     }
 }
 
 /// An iterator over the batches of a [`KeptFile`]. It verifies each batch's checksums, and ends
 /// after the first error.
+///
+/// A batch of a transaction is a gap without records, unless the file has the commit of that
+/// transaction. Deleted records are removed as in [`read`](super::read()).
 #[derive(Debug)]
 pub struct KeptBatches {
+    file: BatchFile,
+    outcomes: Outcomes,
+    log_start: Offset,
+}
+
+impl KeptBatches {
+    /// Returns the next batch as it is stored, together with its status. No batch is held back,
+    /// because a transaction in this file never ends later.
+    pub fn next_raw(&mut self) -> Option<Result<(StoredBatch, BatchStatus), KeptError>> {
+        let with_status = |batch| {
+            let visibility = self.outcomes.of_batch(&batch);
+            (batch, BatchStatus { log_start: self.log_start, visibility })
+        };
+        Some(self.file.next()?.map(with_status))
+    }
+}
+
+impl Iterator for KeptBatches {
+    type Item = Result<StoredBatch, KeptError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        Some(self.next_raw()?.map(|(batch, status)| status.readable_part(&batch)))
+    }
+}
+
+/// A file of batches that lie back to back.
+#[derive(Debug)]
+struct BatchFile {
     path: PathBuf,
     file: BufReader<File>,
     position: Position,
     length_bytes: u64,
 }
 
-impl KeptBatches {
+impl BatchFile {
+    fn open(path: &Path) -> Result<BatchFile, KeptError> {
+        let file = open_regular(path, OFlags::RDONLY).map_err(io_error(path))?;
+        let length_bytes = file.metadata().map_err(io_error(path))?.len();
+        let file = BufReader::new(file);
+        Ok(BatchFile { path: path.to_owned(), file, position: Position::ZERO, length_bytes })
+    }
+
     fn read_batch(&mut self) -> Result<Option<StoredBatch>, KeptError> {
         let path = &self.path;
         let position = self.position;
@@ -131,7 +177,7 @@ impl KeptBatches {
     }
 }
 
-impl Iterator for KeptBatches {
+impl Iterator for BatchFile {
     type Item = Result<StoredBatch, KeptError>;
 
     fn next(&mut self) -> Option<Self::Item> {

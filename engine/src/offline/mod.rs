@@ -45,6 +45,7 @@ mod task;
 #[cfg(test)]
 mod tests;
 mod verify;
+mod visibility;
 
 // The type of a hidden field.
 #[doc(hidden)]
@@ -52,9 +53,10 @@ pub use contents::CheckpointError;
 pub use contents::{DirectoryContents, PartitionContents};
 pub use fault::{Fault, FaultKind};
 pub use kept::{KeptBatches, KeptError, KeptFile, kept_files};
-pub use read::{ReadOutcome, read};
+pub use read::{ReadOutcome, read, read_raw};
 pub use task::OfflineError;
 pub use verify::{PartitionReport, VerifyReport, verify};
+pub use visibility::{BatchStatus, Visibility};
 
 #[doc(inline)]
 pub use palisade_engine_format::{DirectoryMode, Identity, SegmentHeader};

@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use palisade_engine_format::id::{Offset, PartitionName};
+use palisade_engine_format::transaction::Role;
 use palisade_engine_format::{Checkpoint, ClosedSegment, JournalMark, StoredBatch};
 use palisade_engine_io::AnyDisk;
 use palisade_engine_io::disk::{Disk, DiskFile, OpenMode};
@@ -21,6 +22,7 @@ use super::tables::Tables;
 use super::task;
 use super::task::{OfflineError, Task};
 use super::verify::journal_of;
+use super::visibility::{BatchStatus, OutcomeScan, Outcomes, Visibility};
 
 /// The size of each read.
 const READ_BYTES: usize = 1 << 20;
@@ -32,9 +34,17 @@ pub struct ReadOutcome {
     pub log_start: Offset,
     /// The offset after the partition's last record.
     pub end: Offset,
+    /// The start of the first open transaction that the read has found. [`read`] visits no batch
+    /// from that offset on.
+    pub first_undecided: Option<Offset>,
 }
 
-/// Calls `visit` with each batch of a partition in order, until it returns `Break`.
+/// Calls `visit` with each batch of a partition in order, until it returns `Break`. The batches
+/// have the records that a reader of the running partition would get.
+///
+/// An aborted batch is a gap without records, and the batches end at the first transaction that is
+/// still open. Deleted records are removed, unless they are in an opaque batch together with
+/// records that are not deleted. [`read_raw`] shows everything.
 ///
 /// Reading starts with the batch that contains `from`, or at the log start if `from` is `None`.
 /// Data that a crash left only in the page cache is synced before it is visited, so a record that
@@ -48,12 +58,31 @@ pub fn read(
     directory: &Path,
     name: &PartitionName,
     from: Option<Offset>,
-    visit: impl FnMut(&StoredBatch) -> ControlFlow<()> + Send + 'static,
+    mut visit: impl FnMut(&StoredBatch) -> ControlFlow<()> + Send + 'static,
+) -> Result<ReadOutcome, OfflineError> {
+    // The read goes on behind an open transaction, because damage there may have hidden its end.
+    let mut is_held_back = false;
+    read_raw(directory, name, from, move |batch, status| {
+        is_held_back |= status.visibility == Visibility::Undecided;
+        if is_held_back { ControlFlow::Continue(()) } else { visit(&status.readable_part(batch)) }
+    })
+}
+
+/// Like [`read`], but visits every batch as it is stored, together with its status.
+///
+/// # Errors
+///
+/// The same as for [`read`].
+pub fn read_raw(
+    directory: &Path,
+    name: &PartitionName,
+    from: Option<Offset>,
+    visit: impl FnMut(&StoredBatch, BatchStatus) -> ControlFlow<()> + Send + 'static,
 ) -> Result<ReadOutcome, OfflineError> {
     read_boxed(directory, name, from, Box::new(visit))
 }
 
-type Visit = Box<dyn FnMut(&StoredBatch) -> ControlFlow<()> + Send>;
+type Visit = Box<dyn FnMut(&StoredBatch, BatchStatus) -> ControlFlow<()> + Send>;
 
 /// Not generic, so that all calls in a crate share one read task.
 #[inline]
@@ -72,7 +101,7 @@ pub(super) struct ReadTask<F> {
     pub(super) visit: F,
 }
 
-impl<F: FnMut(&StoredBatch) -> ControlFlow<()> + 'static> Task for ReadTask<F> {
+impl<F: FnMut(&StoredBatch, BatchStatus) -> ControlFlow<()> + 'static> Task for ReadTask<F> {
     type Output = ReadOutcome;
 
     async fn run(
@@ -112,30 +141,112 @@ impl<F: FnMut(&StoredBatch) -> ControlFlow<()> + 'static> Task for ReadTask<F> {
         if from > end {
             return Err(OfflineError::BeyondEnd { name: self.name, from: from.0, end: end.0 });
         }
-        for segment in segments.iter().filter(|segment| segment.end.offset > from) {
+        let log = StoppedLog {
+            io: FileIo::new(&disk, &runtime, None),
+            disk: &disk,
+            path: &partition.path,
+            checkpoint,
+            tables: &tables,
+            segments: &segments,
+            journaled: tail.as_ref().map_or(&[], |tail| &tail.following),
+        };
+        let (flow, first_undecided) = log.walk_with_status(from, &mut self.visit).await?;
+        match tail.as_ref().and_then(|tail| tail.doubt.clone()) {
+            Some(DamagedRange { path, positions }) if flow.is_continue() => {
+                Err(OfflineError::EndInDoubt { name: self.name, end: end.0, path, positions })
+            }
+            _ => Ok(ReadOutcome { log_start, end, first_undecided }),
+        }
+    }
+}
+
+/// The places that hold the batches of one partition.
+struct StoppedLog<'a> {
+    io: FileIo,
+    disk: &'a AnyDisk,
+    path: &'a Path,
+    checkpoint: &'a Checkpoint,
+    tables: &'a Tables,
+    segments: &'a [LogSegment],
+    /// The batches that are only in the journal.
+    journaled: &'a [ReplayItem<'a>],
+}
+
+impl StoppedLog<'_> {
+    /// Visits the batches from `from` on. Also returns where the first undecided transaction
+    /// starts. Only the batches from the first transaction on are read twice.
+    async fn walk_with_status(
+        &self,
+        from: Offset,
+        visit: &mut impl FnMut(&StoredBatch, BatchStatus) -> ControlFlow<()>,
+    ) -> Result<(ControlFlow<()>, Option<Offset>), OfflineError> {
+        let status = |visibility| BatchStatus { log_start: self.checkpoint.log_start, visibility };
+        let mut first_transactional = None;
+        let mut visit_plain = |batch: &StoredBatch| {
+            if matches!(batch.role(), Some(Role::Data(_))) {
+                first_transactional = Some(batch.base_offset().max(from));
+                return ControlFlow::Break(());
+            }
+            visit(batch, status(Visibility::Readable))
+        };
+        let flow = self.walk(from, &mut visit_plain).await?;
+        let Some(from) = first_transactional else { return Ok((flow, None)) };
+        let (outcomes, failure) = self.find_outcomes(from).await;
+        let mut visit_rest = |batch: &StoredBatch| visit(batch, status(outcomes.in_log(batch)));
+        let flow = self.walk(from, &mut visit_rest).await?;
+        match failure {
+            // A passing failure of the first reading may have hidden the end of a transaction.
+            Some(error) if flow.is_continue() => Err(error),
+            _ => Ok((flow, outcomes.first_undecided())),
+        }
+    }
+
+    /// Reads the outcomes of the transactions from `from` on, also behind damaged ranges. Returns
+    /// the first error beside them, so that the records before that error can still be visited.
+    async fn find_outcomes(&self, mut from: Offset) -> (Outcomes, Option<OfflineError>) {
+        let mut scan = OutcomeScan::default();
+        let mut add = |batch: &StoredBatch| {
+            scan.add(batch);
+            ControlFlow::Continue(())
+        };
+        let mut failure = None;
+        while let Err(error) = self.walk(from, &mut add).await {
+            let resumed = match &error {
+                OfflineError::Read(SegmentReadError::Corrupt { offsets, .. }) => offsets.end,
+                _ => from,
+            };
+            failure.get_or_insert(error);
+            if resumed <= from {
+                break;
+            }
+            from = resumed;
+        }
+        (scan.finish(), failure)
+    }
+
+    async fn walk(
+        &self,
+        from: Offset,
+        mut visit: &mut dyn FnMut(&StoredBatch) -> ControlFlow<()>,
+    ) -> Result<ControlFlow<()>, OfflineError> {
+        let StoppedLog { disk, path, checkpoint, tables, .. } = *self;
+        for segment in self.segments.iter().filter(|segment| segment.end.offset > from) {
             let from = from.max(segment.base_offset);
-            let path = &partition.path;
-            let visit = &mut self.visit;
             let flow = match &segment.packed {
-                Some(packed) => read_packed(&tables, checkpoint, packed, from, visit).await?,
-                None => read_segment(&disk, path, checkpoint, segment, from, visit).await?,
+                Some(packed) => read_packed(tables, checkpoint, packed, from, &mut visit).await?,
+                None => read_segment(disk, path, checkpoint, segment, from, &mut visit).await?,
             };
             if flow.is_break() {
-                return Ok(ReadOutcome { log_start, end });
+                return Ok(flow);
             }
         }
-        let Some(tail) = tail else { return Ok(ReadOutcome { log_start, end }) };
-        let io = FileIo::new(&disk, &runtime, None);
-        for following in &tail.following {
-            match following {
-                ReplayItem::Batch(header, source) => {
-                    let batch = source.load(&io, header).await?.into_owned();
+        for item in self.journaled {
+            match item {
+                ReplayItem::Batch(header, source) if header.next_offset() > from => {
+                    let batch = source.load(&self.io, header).await?.into_owned();
                     let batch = StoredBatch::from_checked(Bytes::from(batch), *header);
-                    if !batch.is_marker()
-                        && header.next_offset() > from
-                        && (self.visit)(&batch).is_break()
-                    {
-                        return Ok(ReadOutcome { log_start, end });
+                    if !batch.is_marker() && visit(&batch).is_break() {
+                        return Ok(ControlFlow::Break(()));
                     }
                 }
                 ReplayItem::Lost { offsets, place } if offsets.end > from => {
@@ -143,17 +254,10 @@ impl<F: FnMut(&StoredBatch) -> ControlFlow<()> + 'static> Task for ReadTask<F> {
                     let offsets = offsets.clone();
                     return Err(SegmentReadError::Corrupt { path, positions, offsets }.into());
                 }
-                ReplayItem::Lost { .. } => {}
+                ReplayItem::Batch(..) | ReplayItem::Lost { .. } => {}
             }
         }
-        match tail.doubt {
-            None => Ok(ReadOutcome { log_start, end }),
-            Some(DamagedRange { path, positions }) => {
-                let name = self.name;
-                let end = end.0;
-                Err(OfflineError::EndInDoubt { name, end, path, positions })
-            }
-        }
+        Ok(ControlFlow::Continue(()))
     }
 }
 

@@ -77,7 +77,7 @@ impl World {
     fn read(&self, index: u32) -> Vec<Bytes> {
         let records: Rc<RefCell<Vec<Bytes>>> = Rc::default();
         let taken = records.clone();
-        let visit = move |batch: &palisade_engine_format::stored_batch::StoredBatch| {
+        let visit = move |batch: &palisade_engine_format::stored_batch::StoredBatch, _| {
             let copies = batch.iter().map(|(_, record)| Bytes::copy_from_slice(record));
             taken.borrow_mut().extend(copies);
             ControlFlow::Continue(())

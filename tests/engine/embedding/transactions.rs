@@ -22,6 +22,7 @@ macro_rules! on_both_disks {
 mod coordinator;
 mod log_changes;
 mod many_aborts;
+mod offline_reads;
 mod positions;
 mod reads;
 mod recovery;

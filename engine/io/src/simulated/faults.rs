@@ -32,7 +32,9 @@ pub enum FaultKind {
 impl FaultKind {
     pub(super) fn error(self) -> Option<io::Error> {
         match self {
-            FaultKind::Io | FaultKind::CacheLost | FaultKind::CacheLostReportedLate(_) => Some(rustix::io::Errno::IO.into()),
+            FaultKind::Io | FaultKind::CacheLost | FaultKind::CacheLostReportedLate(_) => {
+                Some(rustix::io::Errno::IO.into())
+            }
             FaultKind::NoSpace => Some(rustix::io::Errno::NOSPC.into()),
             FaultKind::OpenFiles => Some(rustix::io::Errno::MFILE.into()),
             FaultKind::Hang | FaultKind::Delay(_) => None,

@@ -78,7 +78,10 @@ impl StoredLog {
 impl Store {
     /// Returns the error that invalidates an fsync: its own, or that of [any earlier
     /// fsync](palisade_engine_io::FailedSyncs) on any shard. It waits for those that still run.
-    pub(crate) async fn sync_failure(&self, synced: Result<(), DiskError>) -> Option<Arc<DiskError>> {
+    pub(crate) async fn sync_failure(
+        &self,
+        synced: Result<(), DiskError>,
+    ) -> Option<Arc<DiskError>> {
         if let Err(error) = synced {
             return Some(Arc::new(error));
         }
