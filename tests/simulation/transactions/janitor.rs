@@ -2,9 +2,8 @@
 //! full disk, and ends that arrive late.
 
 use fastrand::Rng;
-use palisade_engine::error::ChangeError;
 use palisade_engine::transactions::Phase;
-use palisade_engine::{Offset, Setting};
+use palisade_engine::{Offset, Partition, Setting};
 
 use super::bank::{ACCOUNTS, Bank, DISK_BYTES, JOURNALS, LOGS};
 
@@ -16,20 +15,17 @@ pub(super) async fn run(bank: &Bank<'_>, mut random: Rng) {
             0..2 => {
                 let log = JOURNALS[random.usize(..2)];
                 let journal = bank.log(log).await;
-                // Open transactions are close to the end.
+                wait_for_open_transaction(bank, &journal, &mut random).await;
                 let end = journal.watermarks().committed.0;
                 let distance_max = if random.bool() { end } else { end.min(4) };
                 let to = Offset(end - random.u64(..=distance_max));
-                match journal.trim(to).await {
-                    Ok(_) => bank.books.reach("trim"),
-                    Err(ChangeError::OpenTransaction { .. }) => bank.books.reach("refused trim"),
-                    Err(_) => {}
-                }
+                journal.trim(to).await.iter().for_each(|_| bank.books.reach("trim"));
                 bank.books.note_start(log, journal.watermarks().log_start);
             }
             10 => {
                 let log = JOURNALS[random.usize(..2)];
                 let journal = bank.log(log).await;
+                wait_for_open_transaction(bank, &journal, &mut random).await;
                 drop(journal.roll().await);
                 drop(journal.set(Setting::RetentionBytes(Some(0))).await);
                 journal.apply_retention().await.iter().for_each(|_| bank.books.reach("retention"));
@@ -49,6 +45,16 @@ pub(super) async fn run(bank: &Bank<'_>, mut random: Rng) {
             }
             _ => storage.set_capacity_bytes(DISK_BYTES),
         }
+    }
+}
+
+/// Waits briefly until a transaction is open in the journal, which chance alone rarely meets.
+async fn wait_for_open_transaction(bank: &Bank<'_>, journal: &Partition, random: &mut Rng) {
+    for _ in 0..100 {
+        if journal.stable_offset() < journal.watermarks().committed {
+            return;
+        }
+        bank.pause(random, 2).await;
     }
 }
 
