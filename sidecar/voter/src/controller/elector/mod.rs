@@ -607,17 +607,25 @@ impl Elector {
     }
 
     /// Returns whether a successor that elected itself before this voter led has had time to report
-    /// that.
+    /// that. Without this wait, the successor would be replaced needlessly.
+    ///
+    /// The wait must not delay an ordinary failover. An owner that has died under this voter has
+    /// hardly been replaced before, and one that has died with the last leader counts as silent
+    /// only after the wait.
     fn has_heard(&self, partition: &Partition, owner: NodeId, input: ElectorInput) -> bool {
         let is_over = |since: Reading, wait| input.now.since(since) > wait;
         let has_told = |session: &NodeSession| {
-            session.is_connected && is_over(session.since, input.rules.drain)
+            session.is_connected && is_over(session.since, input.rules.drain / 2)
+        };
+        let is_awaited = |node: NodeId| {
+            node != owner
+                && !input.is_lost(&self.sessions, node)
+                && !self.sessions.get(&node).is_some_and(has_told)
         };
         partition.descriptor.policy != Policy::SelfElect
             || self.began.is_some_and(|began| is_over(began, input.rules.lease_over))
-            || members(partition)
-                .iter()
-                .all(|node| *node == owner || self.sessions.get(node).is_some_and(has_told))
+            || self.sessions.get(&owner).is_some_and(|session| !session.is_connected)
+            || !partition.descriptor.replica_set.iter().any(|(node, _)| is_awaited(*node))
     }
 }
 

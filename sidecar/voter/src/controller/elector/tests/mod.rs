@@ -602,7 +602,7 @@ fn an_owner_that_was_fail_closed_is_waited_for_after_a_change_of_policy() {
 }
 
 #[test]
-fn a_new_leader_hears_successors_before_it_replaces_the_owner_of_a_self_elect_partition() {
+fn owner_that_dies_under_a_new_leader_is_replaced_at_once_under_either_policy() {
     let lose_under_a_new_leader = |policy| {
         let mut cluster = Cluster::new(3, 3, 2, 1, policy);
         let old = cluster.owner(0).unwrap();
@@ -616,9 +616,25 @@ fn a_new_leader_hears_successors_before_it_replaces_the_owner_of_a_self_elect_pa
     };
 
     assert_eq!(lose_under_a_new_leader(Policy::ServeSettled).look().elect.len(), 1);
-    let mut cluster = lose_under_a_new_leader(Policy::SelfElect);
+    assert_eq!(lose_under_a_new_leader(Policy::SelfElect).look().elect.len(), 1);
+}
+
+#[test]
+fn new_leader_gives_only_the_live_successors_of_an_absent_owner_time_to_report() {
+    let mut cluster = Cluster::new(5, 5, 3, 1, Policy::SelfElect);
+    let old = cluster.owner(0).unwrap();
+    let absent = [old, 1 + old % 5];
+    cluster.elector.reset();
+    for node in 1..=5 {
+        if absent.contains(&node) {
+            cluster.apply(Command::NodeGone { node: NodeId(node), incarnation: 1 });
+        } else {
+            cluster.elector.connect(Run { node, incarnation: 1 }, cluster.now);
+        }
+    }
+
     assert!(cluster.look().elect.is_empty());
-    cluster.pass(1000);
+    cluster.pass(501);
     assert_eq!(cluster.look().elect.len(), 1);
 }
 
