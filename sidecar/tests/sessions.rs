@@ -117,7 +117,11 @@ async fn follow(
 ) {
     let mut last = None;
     while !wanted(held) {
-        let FromVoter::Push(Push { at, change, .. }) = next_message(lane).await else { panic!() };
+        let (at, change) = match next_message(lane).await {
+            FromVoter::Push(Push { at, change, .. }) => (at, change),
+            FromVoter::Deleted(_) => continue,
+            other => panic!("{other:?}"),
+        };
         assert!(last.is_none_or(|last| last <= at), "{last:?} then {at:?}");
         last = Some(at);
         match change {
@@ -323,6 +327,15 @@ async fn any_voter_answers_owner_lookups_and_survives_bad_input() {
     assert!(owners.owners.iter().all(|owner| owner.address == "127.0.0.1:1"));
 }
 
+async fn next_deletion(lane: &mut TcpStream) -> Vec<u128> {
+    loop {
+        match next_message(lane).await {
+            FromVoter::Deleted(streams) => return streams,
+            other => assert!(matches!(other, FromVoter::Push(_)), "{other:?}"),
+        }
+    }
+}
+
 // M3: the metadata was restored from an old backup, or belongs to another cluster.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_that_the_metadata_does_not_know_are_an_alarm_and_are_kept() {
@@ -339,13 +352,10 @@ async fn streams_that_the_metadata_does_not_know_are_an_alarm_and_are_kept() {
     let live = streams[0].as_u128();
     let deleted = streams[1].as_u128();
 
+    assert_eq!(next_deletion(&mut lane).await, [deleted], "the leader pushes a deletion");
+
     send(&mut lane, &FromNode::Holds(vec![live, deleted, 5])).await.unwrap();
 
-    let reported = loop {
-        match next_message(&mut lane).await {
-            FromVoter::Deleted(streams) => break streams,
-            other => assert!(matches!(other, FromVoter::Push(_)), "{other:?}"),
-        }
-    };
+    let reported = next_deletion(&mut lane).await;
     assert_eq!((reported, cluster.status(leader).unclaimed_streams), (vec![deleted], 1));
 }

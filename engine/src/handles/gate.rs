@@ -3,12 +3,12 @@
 //! Promises fence writes and are durable. The lease bounds ownership in time and is kept in
 //! atomics. The append path pays only a few atomic loads for the gate.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use palisade_engine_format::id::{Epoch, NodeId, Offset, PartitionId};
+use palisade_engine_format::id::{Epoch, NodeId, Offset, PartitionId, StreamId};
 use palisade_engine_format::{ClockReading, Member};
 use palisade_engine_io::tls::Tls;
 use palisade_engine_protocol::{CopyStatus, LeaseState, LeaseTerm, PushPoint};
@@ -168,6 +168,16 @@ impl Gate {
         answers.into_iter().map(|answer| answer.and_then(Promised::for_seal)).collect()
     }
 
+    /// Replaces the set of deleted streams (`PROTOCOL.md` 38).
+    ///
+    /// A replica of such a stream makes no promise, takes no grant and does not elect itself, and a
+    /// peer cannot create one. Epochs that have begun go on until you
+    /// [delete](super::Engine::delete_partition) the replicas that the engine lists after this
+    /// call. The set is not stored, so set it after each open, before you serve other replicas.
+    pub fn set_deleted_streams(&self, streams: BTreeSet<StreamId>) {
+        self.engine.gate.set_deleted_streams(streams);
+    }
+
     /// Returns the term that each partition has promised on this node, without changing anything.
     ///
     /// This is for a coordinator whose metadata may lack its predecessor's last decisions
@@ -263,7 +273,7 @@ impl Gate {
     /// Returns a [`SelfElectError`] if this node was not elected.
     pub async fn self_elect(&self, partition: PartitionId) -> Result<GrantOutcome, SelfElectError> {
         let id = partition;
-        let located = self.engine.locate(&id);
+        let located = self.engine.locate(&id).filter(|_| !self.engine.gate.is_deleted(id.stream));
         let (record, shard) = located.ok_or(SelfElectError::UnknownPartition { id })?;
         let (reply, answer) = oneshot::channel();
         match shard.send(Request::SelfElect { slot: record.slot, reply }) {
@@ -289,7 +299,8 @@ impl Gate {
             return Err(GrantError::OtherNode { epoch: grant.epoch, node: coordinator.node });
         }
         let id = grant.partition;
-        let (record, shard) = self.engine.locate(&id).ok_or(GrantError::UnknownPartition { id })?;
+        let located = self.engine.locate(&id).filter(|_| !self.engine.gate.is_deleted(id.stream));
+        let (record, shard) = located.ok_or(GrantError::UnknownPartition { id })?;
         let (reply, answer) = oneshot::channel();
         let request = Request::Grant { slot: record.slot, grant: Box::new(grant), reply };
         match shard.send(request) {

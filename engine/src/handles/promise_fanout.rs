@@ -52,6 +52,12 @@ impl EngineShared {
         let by_shard = split(requests, self.shards.len(), |request| &request.partition);
         let mut waiting = Vec::new();
         for (shard, ShardRequests { indexes, items: requests }) in by_shard {
+            // The results for deleted streams stay `Closed`.
+            let (indexes, requests): (Vec<_>, Vec<_>) = indexes
+                .into_iter()
+                .zip(requests)
+                .filter(|(_, request)| !self.gate.is_deleted(request.partition.stream))
+                .unzip();
             let (reply, answer) = oneshot::channel();
             match self.shards[shard].send(Request::Promise { requests, reply }) {
                 Sent::Taken => waiting.push((indexes, answer)),
@@ -93,7 +99,12 @@ impl EngineShared {
     /// or for an earlier one whose caller dropped its future.
     fn register_promised(&self, answer: PromiseAnswer) -> Result<Promised, PromiseError> {
         if let Some(record) = answer.record {
+            let stream = record.id.stream;
             self.register_if_new(record);
+            // A deletion that began before the line above has not seen this replica.
+            if self.gate.is_deleted(stream) {
+                return Err(PromiseError::Closed);
+            }
         }
         answer.promised
     }

@@ -71,6 +71,9 @@ impl EngineStarter {
             engine.set_polling(gap);
         }
         RetentionGate::enable(&engine.gate());
+        let deletions = &self.data_service.assignments.deletions;
+        deletions.load(&context.config().data_directory).await;
+        engine.gate().set_deleted_streams(deletions.streams());
         context.set_engine(engine.clone());
         self.listen(&engine).await
     }

@@ -3,12 +3,12 @@
 //! Shards check the lease through atomics. Only the coordinator's infrequent calls take the lease
 //! lock.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
-use palisade_engine_format::id::NodeId;
+use palisade_engine_format::id::{NodeId, StreamId};
 use palisade_engine_format::rules::Rules;
 use palisade_engine_io::tls::{MemberError, PeerIdentity, Tls};
 use palisade_engine_protocol::{LeaseTerm, PushPoint, SharedLease};
@@ -47,6 +47,8 @@ pub(crate) struct GateState {
     pub(crate) allows_transactions: AtomicBool,
     /// The safety rules in force. Only tests turn any off.
     pub(crate) rules: Rules,
+    /// The streams whose replicas join no further epoch.
+    deleted_streams: RwLock<BTreeSet<StreamId>>,
     peers: RwLock<BTreeMap<NodeId, SocketAddr>>,
     peers_changed: Arc<Notify>,
     /// The names of the other nodes, for log messages and for checking their certificates.
@@ -71,6 +73,14 @@ struct Leases {
 impl GateState {
     pub(crate) fn with_rules(rules: Rules) -> GateState {
         GateState { rules, ..GateState::default() }
+    }
+
+    pub(crate) fn set_deleted_streams(&self, streams: BTreeSet<StreamId>) {
+        *self.deleted_streams.write().unwrap_or_else(PoisonError::into_inner) = streams;
+    }
+
+    pub(crate) fn is_deleted(&self, stream: StreamId) -> bool {
+        self.deleted_streams.read().unwrap_or_else(PoisonError::into_inner).contains(&stream)
     }
 
     /// Applies, queues or drops a lease renewal; see [`Renewal`].

@@ -2,6 +2,7 @@
 //! task list: the current leader derives the remaining work from the metadata.
 
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 use super::command::Command;
 use super::copies::Kept;
@@ -98,6 +99,14 @@ impl View {
             Work::HandOver { partition, to } => of_one(self.handed_over(*partition, *to)),
             Work::Replace { partition, replicas } => of_one(self.replaced(*partition, replicas)),
         })
+    }
+
+    /// Returns the streams whose replicas the nodes have to delete because of the log entry at
+    /// `index`. It reads every tombstone.
+    #[must_use]
+    pub fn deleted_at(&self, index: u64) -> Vec<Uuid> {
+        let deleted = self.deleted.iter().filter(|(_, deleted_at)| **deleted_at == index);
+        deleted.map(|(stream, _)| *stream).collect()
     }
 
     /// Returns the partitions that block a drain operation; see [`kept_by`](Self::kept_by).

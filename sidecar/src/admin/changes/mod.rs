@@ -2,6 +2,7 @@
 
 pub(super) mod attempts;
 pub(crate) mod configure_request;
+mod deletion;
 pub(crate) mod queue_request;
 pub(crate) mod request;
 pub(crate) mod routes;

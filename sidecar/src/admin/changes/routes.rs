@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
 use super::configure_request::ConfigureRequest;
+use super::deletion;
 use super::queue_request::CreateQueueRequest;
 use super::request::{AdminChange, ChangeRequest};
 use super::safeguard_request::SafeguardRequest;
@@ -209,6 +210,14 @@ async fn submit_with(
         AdminChange::CreateStream(stream) if stream.kind == StreamKind::Queue => {
             let stream = CreateStreamRequest { dry_run, operation_id, ..stream };
             source.create_queue(CreateQueueRequest::new(stream, config), deadline).await
+        }
+        AdminChange::DeleteStream { name, expected_version }
+            if let (Some(role), Some(operation), false) =
+                (source.role(), operation_id, dry_run) =>
+        {
+            let change = AdminChange::DeleteStream { name: name.clone(), expected_version };
+            let commit = source.change(ChangeRequest { change, dry_run, operation_id }, deadline);
+            deletion::delete(role, &name, operation, commit, deadline).await
         }
         change => source.change(ChangeRequest { change, dry_run, operation_id }, deadline).await,
     })

@@ -85,8 +85,8 @@ async fn is_stalled(gate: &Gate, partition: &PartitionId) -> bool {
 }
 
 /// Applies grants and returns the result of each. A grant is deferred if the session ends before
-/// its turn or if its shard is stalled. Call this only after every revocation up to `at` is
-/// complete.
+/// its turn, if its stream has been deleted since, or if its shard is stalled. Call this only after
+/// every revocation up to `at` is complete.
 pub(crate) async fn apply_grants(
     assignments: &Assignments,
     engine: &Engine,
@@ -109,7 +109,8 @@ pub(crate) async fn apply_grants(
             let partition = grant.partition;
             let id = partition_id(grant.partition);
             let is_over = *is_over.borrow();
-            if is_over || is_stalled(gate, &id).await {
+            let is_deleted = assignments.deletions.is_deleted(partition.stream);
+            if is_over || is_deleted || is_stalled(gate, &id).await {
                 return Err(Deferred::Untried(partition));
             }
             let taken =

@@ -1,5 +1,5 @@
-//! Deletes the local replicas of deleted streams. The node asks the leader which of its streams
-//! have been deleted.
+//! Deletes the local replicas of deleted streams. The voters push each deletion, and the node also
+//! asks the leader, because it may have been down at the time.
 //!
 //! Data is deleted only on a committed tombstone, never because the metadata does not mention it.
 
@@ -18,16 +18,17 @@ use tokio::time::sleep;
 use super::apply::{BUSY_ATTEMPTS_MAX, unless_stalled};
 use super::state::Assignments;
 use crate::agent::context::NodeContext;
+use crate::agent::health::Health;
 
-/// The most deletions in flight.
-const DELETIONS_IN_FLIGHT_MAX: usize = 16;
+/// The most deletions in flight. Concurrent deletions share their durable writes.
+const DELETIONS_IN_FLIGHT_MAX: usize = 256;
 
 /// Asks the leader after each revocation and every two lease periods, until the session ends.
 ///
 /// The request lists every stream with a local replica, so it can be large. The first request is
 /// therefore jittered, which spreads out the nodes that have just found a new leader, and
 /// revocations that arrive together cause only one request.
-pub(crate) async fn run(
+pub(crate) async fn keep_asking(
     context: Arc<NodeContext>,
     assignments: Arc<Assignments>,
     engine: Engine,
@@ -41,7 +42,7 @@ pub(crate) async fn run(
             () = sleep(pause) => {}
         }
         // Replicas that are being deleted still exist, and would be listed again.
-        if !assignments.is_deleting() {
+        if !assignments.deletions.is_deleting() {
             ask(&assignments, &engine, &outbox).await;
         }
         sleep(renew).await;
@@ -67,26 +68,60 @@ fn replicas(engine: &Engine) -> impl Iterator<Item = PartitionId> {
     here.chain(engine.missing_copies())
 }
 
-/// Deletes every local replica of these streams. Stream uuids are never reused. A failed deletion
-/// is retried after the next request.
-pub(crate) async fn delete(assignments: Arc<Assignments>, engine: Engine, streams: Vec<u128>) {
-    let _one_at_a_time = assignments.begin_deletion().await;
-    let streams: BTreeSet<u128> = streams.into_iter().collect();
-    assignments.forget_streams(&streams);
-    let replicas: Vec<_> = replicas(&engine).filter(|id| streams.contains(&id.stream.0)).collect();
-    let deleting = stream::iter(replicas).map(|id| delete_one(&engine, id));
-    let deleted = deleting.buffer_unordered(DELETIONS_IN_FLIGHT_MAX).filter(|deleted| {
-        let is_deleted = *deleted;
-        async move { is_deleted }
-    });
-    let partitions = deleted.count().await;
-    if partitions > 0 {
-        tracing::info!(
-            streams = streams.len(),
-            partitions,
-            "deleted the replicas of deleted streams"
-        );
+/// Carries out the deletions that the node is told of, and has each confirmed in a health report.
+/// It needs no session, and never returns.
+pub(crate) async fn keep_deleting(
+    context: &NodeContext,
+    assignments: &Assignments,
+    health: &Health,
+) {
+    let deletions = &assignments.deletions;
+    loop {
+        let due = deletions.take_due().await;
+        let engine = context.engine().expect("a node takes deletions once its engine is open");
+        // From here on, no replica of these streams joins an epoch unless it is listed below.
+        engine.gate().set_deleted_streams(deletions.streams());
+        let mut deleted = delete(assignments, engine, due).await;
+        // The list is stored last, because a full disk has room for it only now.
+        if let Err(error) = deletions.store(&context.config().data_directory).await {
+            tracing::error!(%error, "cannot store which streams were deleted");
+            deleted.clear();
+        }
+        deletions.finish(&deleted);
+        if !deleted.is_empty() {
+            health.request_report();
+        }
     }
+}
+
+/// Durably deletes every local replica of these streams, and returns the streams that have none
+/// left. Stream uuids are never reused. A failed deletion is retried when the node is told again.
+async fn delete(
+    assignments: &Assignments,
+    engine: &Engine,
+    mut streams: BTreeSet<u128>,
+) -> BTreeSet<u128> {
+    assignments.forget_streams(&streams);
+    let replicas: Vec<_> = replicas(engine).filter(|id| streams.contains(&id.stream.0)).collect();
+    let deleting =
+        stream::iter(replicas).map(|id| async move { (id, delete_one(engine, id).await) });
+    let mut outcomes = deleting.buffer_unordered(DELETIONS_IN_FLIGHT_MAX);
+    let mut partitions = 0_usize;
+    while let Some((id, is_deleted)) = outcomes.next().await {
+        if is_deleted {
+            partitions += 1;
+        } else {
+            streams.remove(&id.stream.0);
+        }
+    }
+    if partitions > 0 {
+        tracing::info!(partitions, "deleted the replicas of deleted streams");
+    }
+    // A replica that could not be opened may open after a restart.
+    for (id, _) in engine.failed_copies() {
+        streams.remove(&id.stream.0);
+    }
+    streams
 }
 
 async fn delete_one(engine: &Engine, id: PartitionId) -> bool {

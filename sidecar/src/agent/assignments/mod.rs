@@ -4,6 +4,7 @@
 pub(crate) mod apply;
 pub(crate) mod apply_loop;
 pub(crate) mod deleted_streams;
+pub(crate) mod deletions;
 pub(crate) mod failed_replicas;
 mod inbox;
 pub(crate) mod learners;

@@ -13,6 +13,7 @@ use palisade_sidecar_metadata::wire::session::{
 };
 use tokio::sync::Notify;
 
+use super::deletions::Deletions;
 use super::inbox::{Effect, OutOfSequence, PushInbox};
 use super::restoring::RestoringStreams;
 use crate::agent::sync::lock;
@@ -22,6 +23,7 @@ use crate::agent::sync::lock;
 pub(crate) struct Assignments {
     inbox: Mutex<PushInbox>,
     pub(crate) restoring: RestoringStreams,
+    pub(crate) deletions: Deletions,
     /// The streams of this node's replicas that the metadata does not know.
     unclaimed: Mutex<BTreeSet<u128>>,
     /// The progress of the learners of this node's partitions.
@@ -35,8 +37,6 @@ pub(crate) struct Assignments {
     queued: Mutex<BTreeSet<PartitionKey>>,
     /// Partitions whose grant could not be applied because the disk is full.
     disk_full: Mutex<BTreeSet<PartitionKey>>,
-    /// Held while the replicas of deleted streams are being deleted.
-    deletion: tokio::sync::Mutex<()>,
     revoked: Notify,
     change_granted: Notify,
     /// How many epochs were released because the node stopped or failed.
@@ -72,10 +72,6 @@ impl Assignments {
 
     pub(crate) fn unclaimed(&self) -> BTreeSet<u128> {
         lock(&self.unclaimed).clone()
-    }
-
-    pub(crate) fn forget_compactions(&self, streams: &[u128]) {
-        streams.iter().for_each(|stream| lock(&self.inbox).forget_compaction(*stream));
     }
 
     /// Gives read access to the grants. Holds a lock, so drop the result before awaiting.
@@ -146,7 +142,8 @@ impl Assignments {
                     (false, false) => false,
                 }
             });
-            if !is_outdated {
+            // The push that revokes a deleted stream may come after its deletion.
+            if !is_outdated && !self.deletions.is_deleted(report.partition.stream) {
                 retained.insert(report.partition, report.clone());
             }
         }
@@ -200,8 +197,9 @@ impl Assignments {
         reports
     }
 
-    /// Drops the retained reports of deleted streams.
+    /// Drops the retained reports and the compaction settings of deleted streams.
     pub(crate) fn forget_streams(&self, streams: &BTreeSet<u128>) {
+        streams.iter().for_each(|stream| lock(&self.inbox).forget_compaction(*stream));
         lock(&self.retained).retain(|partition, _| !streams.contains(&partition.stream));
     }
 
@@ -220,15 +218,6 @@ impl Assignments {
 
     pub(crate) fn disk_full_partitions(&self) -> BTreeSet<PartitionKey> {
         lock(&self.disk_full).clone()
-    }
-
-    /// Waits until no other deletion runs. The deletion lasts until the result is dropped.
-    pub(crate) async fn begin_deletion(&self) -> tokio::sync::MutexGuard<'_, ()> {
-        self.deletion.lock().await
-    }
-
-    pub(crate) fn is_deleting(&self) -> bool {
-        self.deletion.try_lock().is_err()
     }
 
     /// Signals that a grant was revoked, possibly because its stream was deleted.

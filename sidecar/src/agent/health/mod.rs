@@ -99,7 +99,8 @@ async fn keep_reporting(monitor: &HealthMonitor) {
             opened_at.is_none_or(|at| at.elapsed() < monitor.context.timings().unresponsive());
         lags.refresh(&monitor.assignments, monitor.context.engine());
         monitor.health.publish(measure(monitor, &lags, &mut findings, is_starting));
-        connections.follow_voters(&monitor.context, &monitor.health, &monitor.quorum);
+        let deletions = &monitor.assignments.deletions;
+        connections.follow_voters(&monitor.context, &monitor.health, &monitor.quorum, deletions);
         tokio::select! {
             () = sleep(monitor.context.timings().renew.max(REPORT_EVERY_MIN)) => {}
             () = monitor.health.report_requested() => {}
@@ -134,6 +135,7 @@ fn measure(
         follows_crash: monitor.health.follows_crash(),
         successions: successions::list(&monitor.context.owners().latest().successions),
         learners: monitor.assignments.learners(),
+        deleted: Some(monitor.assignments.deletions.confirmed()),
         data_address: monitor.context.addresses().advertised_data(),
         admin_address: monitor.context.addresses().advertised_admin(),
         disk_stalled_ms: stalled.map(millis),

@@ -95,7 +95,7 @@ impl Health {
     }
 
     /// Sends the next report at once.
-    pub(super) fn request_report(&self) {
+    pub(crate) fn request_report(&self) {
         self.report_now.notify_one();
     }
 

@@ -23,6 +23,7 @@ use tokio::task::{AbortHandle, JoinSet};
 
 use super::Health;
 use super::cluster_clock::BootedAt;
+use crate::agent::assignments::deletions::Deletions;
 use crate::agent::context::NodeContext;
 use crate::agent::session::connect;
 use crate::agent::session::connect::ConnectError;
@@ -49,6 +50,7 @@ impl VoterConnections {
         context: &Arc<NodeContext>,
         health: &Arc<Health>,
         quorum: &QuorumView,
+        deletions: &Deletions,
     ) {
         let configured = &context.config().sidecars;
         let connections = configured.iter().filter_map(|address| self.connections.get(address));
@@ -68,7 +70,14 @@ impl VoterConnections {
                 let (name, named) = watch::channel(String::new());
                 (
                     self.tasks.spawn(
-                        keep_reporting(context.clone(), health.clone(), address, name).boxed(),
+                        keep_reporting(
+                            context.clone(),
+                            health.clone(),
+                            deletions.clone(),
+                            address,
+                            name,
+                        )
+                        .boxed(),
                     ),
                     named,
                 )
@@ -87,13 +96,14 @@ struct VoterConnection {
 async fn keep_reporting(
     context: Arc<NodeContext>,
     health: Arc<Health>,
+    deletions: Deletions,
     address: String,
     name: watch::Sender<String>,
 ) {
     let mut reports = health.watch_reports();
     let mut open = None;
     loop {
-        match report(&context, &health, &address, open.take()).await {
+        match report(&context, &health, &deletions, &address, open.take()).await {
             Ok(connection) => {
                 name.send_replace(connection.welcome.name.clone());
                 open = Some(connection);
@@ -111,6 +121,7 @@ async fn keep_reporting(
 async fn report(
     context: &NodeContext,
     health: &Health,
+    deletions: &Deletions,
     address: &str,
     open: Option<VoterConnection>,
 ) -> Result<VoterConnection, ConnectError> {
@@ -140,8 +151,13 @@ async fn report(
     };
     let now = context.now().boottime;
     let round_trip = now.saturating_sub(sent);
+    let answer = from_json::<HealthAnswer>(&answer)?;
+    // The voter repeats a deletion until the node confirms it.
+    if context.engine().is_some() {
+        deletions.order(answer.deleted.iter().map(|stream| stream.as_u128()));
+    }
     // A process that was paused finds an old answer waiting, although no timer has fired.
-    if let Some(time_ms) = from_json::<HealthAnswer>(&answer)?.time_ms
+    if let Some(time_ms) = answer.time_ms
         && round_trip <= ANSWER_WITHIN
     {
         let reported = BootedAt::of(Duration::from_millis(time_ms), sent + round_trip / 2);

@@ -61,7 +61,16 @@ pub(crate) struct ControlSession {
 }
 
 /// Keeps a session open until the node stops or fails permanently, and then releases its epochs.
+/// Deletions are carried out between sessions too.
 pub(crate) async fn run(control: ControlSession) {
+    let ControlSession { context, assignments, health, .. } = &control;
+    tokio::select! {
+        () = keep_session_open(&control) => {}
+        () = deleted_streams::keep_deleting(context, assignments, health) => {}
+    }
+}
+
+async fn keep_session_open(control: &ControlSession) {
     let mut stopping = control.context.lifecycle().watch_stop();
     let start = fastrand::usize(..control.context.config().sidecars.len().max(1));
     let mut voters = VoterChoice::new(control.context.config().sidecars.clone(), start);
@@ -76,7 +85,7 @@ pub(crate) async fn run(control: ControlSession) {
         };
         let sessions_before = control.session.sessions();
         // The session returns when the node stops.
-        let outcome = session(&control, &voter, &mut stale).await;
+        let outcome = session(control, &voter, &mut stale).await;
         if *stopping.borrow() {
             return;
         }
@@ -231,6 +240,9 @@ async fn serve(
         return Ok(SessionEnd::Again);
     }
     control.assignments.begin_session();
+    if control.assignments.deletions.begin_session(session.lineage) {
+        engine.gate().set_deleted_streams(control.assignments.deletions.streams());
+    }
     let (reader, writer) = session.stream.into_split();
     let (sender, mut messages) = mpsc::channel(PUSHES_MAX);
     let (outbox, outgoing) = mpsc::channel(REPORTS_MAX);
@@ -309,8 +321,13 @@ fn spawn_session_tasks(
     let ControlSession { context, assignments, .. } = control;
     tasks.spawn(reports::run(assignments.clone(), engine.clone(), outbox.clone()).boxed());
     tasks.spawn(
-        deleted_streams::run(context.clone(), assignments.clone(), engine.clone(), outbox.clone())
-            .boxed(),
+        deleted_streams::keep_asking(
+            context.clone(),
+            assignments.clone(),
+            engine.clone(),
+            outbox.clone(),
+        )
+        .boxed(),
     );
     tasks.spawn(stray_replicas::run(context.clone(), engine.clone(), outbox.clone()).boxed());
     tasks.spawn(
@@ -360,13 +377,7 @@ async fn dispatch(
             FromVoter::Remove(terms) => {
                 tasks.spawn(stray_replicas::remove(engine.clone(), terms).boxed());
             }
-            FromVoter::Deleted(streams) => {
-                control.assignments.forget_compactions(&streams);
-                tasks.spawn(
-                    deleted_streams::delete(control.assignments.clone(), engine.clone(), streams)
-                        .boxed(),
-                );
-            }
+            FromVoter::Deleted(streams) => control.assignments.deletions.order(streams),
             FromVoter::NotLeading(not_leading) => {
                 return Ok(SessionEnd::NotLeading(not_leading.leader));
             }

@@ -41,6 +41,8 @@ pub(crate) enum SessionError {
 pub(crate) struct Session {
     pub(crate) stream: Stream,
     pub(crate) generation: u64,
+    /// The lineage of the voter's metadata.
+    pub(crate) lineage: u64,
     /// The data address that was registered.
     pub(crate) data_address: String,
     /// Whether the voter supports directory stamps.
@@ -99,6 +101,7 @@ pub(crate) async fn register(
     let membership = Membership { cluster: registered.cluster, node: registered.node };
     context.directory().record_registration(membership, incarnation).map_err(NodeError::from)?;
 
+    let lineage = registered.at.lineage;
     let Registered { cluster, node, lease_us, renew_every_us, lease_at, .. } = registered;
     let lease = Duration::from_micros(lease_us);
     let renew_every = Duration::from_micros(renew_every_us);
@@ -117,7 +120,7 @@ pub(crate) async fn register(
     if let Some(at) = lease_at {
         use_lease(context, session, sent, at, lease);
     }
-    Ok(Ok(Session { stream, generation, data_address, supports_stamps }))
+    Ok(Ok(Session { stream, generation, lineage, data_address, supports_stamps }))
 }
 
 fn registration(context: &NodeContext, identity: &NodeIdentity) -> Registration {

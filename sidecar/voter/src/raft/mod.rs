@@ -6,6 +6,7 @@
 mod addresses;
 mod appends;
 mod commit_mark;
+mod deletions;
 mod digest;
 pub(crate) mod directory;
 mod followers;
@@ -30,6 +31,7 @@ pub(crate) mod stored;
 mod types;
 mod version1;
 
+pub(crate) use deletions::{Deletion, LoggedDeletion};
 pub(crate) use digest::Digester;
 pub(crate) use directory::{DirectoryError, Identity, VoterDirectory};
 pub(crate) use followers::Followers;

@@ -15,6 +15,7 @@ use palisade_sidecar_metadata::host::task::spawn_blocking;
 use palisade_sidecar_metadata::state::View;
 use tokio::sync::watch;
 
+use super::deletions::{LoggedDeletion, RecentDeletions};
 use super::history::Authors;
 use super::snapshot::{self, Meta, SnapshotError, SnapshotFile};
 use super::snapshot_coverage::SnapshotCoverage;
@@ -33,6 +34,7 @@ pub(crate) struct StateMachine {
     /// The leaders that wrote the applied entries.
     authors: Arc<Mutex<Authors>>,
     checkpoint: Arc<Mutex<Arc<View>>>,
+    deletions: Arc<Mutex<RecentDeletions>>,
     applied: Arc<watch::Sender<u64>>,
     /// The log index of the newest applied membership.
     membership_index: Arc<AtomicU64>,
@@ -89,6 +91,7 @@ impl StateMachine {
             published: Arc::new(RwLock::new(Arc::clone(&machine.view))),
             authors: Arc::new(Mutex::new(Authors::beginning_at(machine.last_applied))),
             checkpoint: Arc::default(),
+            deletions: Arc::default(),
             machine: Arc::new(Mutex::new(machine)),
             applied: Arc::new(applied),
         }
@@ -108,6 +111,11 @@ impl StateMachine {
     /// first.
     pub(crate) fn checkpoint(&self) -> Arc<View> {
         Arc::clone(&self.checkpoint.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Returns the recent deletions. A deletion is listed before its view is published.
+    pub(crate) fn deletions(&self) -> MutexGuard<'_, RecentDeletions> {
+        self.deletions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the log index of the newest applied membership, or 0 if there is none.
@@ -141,7 +149,16 @@ impl StateMachine {
         let mut machine = self.lock();
         let apply = |entry: openraft::Entry<TypeConfig>| {
             let id = entry.log_id;
+            let deletions = match &entry.payload {
+                EntryPayload::Normal(change) => {
+                    LoggedDeletion::proposed(id.index, &change.proposals, &machine.view)
+                }
+                EntryPayload::Blank | EntryPayload::Membership(_) => Vec::new(),
+            };
             let applied = machine.apply(entry);
+            for deletion in deletions {
+                self.deletions().record(deletion, &machine.view);
+            }
             self.authors.lock().unwrap_or_else(PoisonError::into_inner).note(id);
             if id.index.is_multiple_of(CHECKPOINT_ENTRIES) {
                 let mut checkpoint = self.checkpoint.lock().unwrap_or_else(PoisonError::into_inner);

@@ -9,7 +9,7 @@ use palisade_sidecar_metadata::state::{NodeId, View};
 use palisade_sidecar_metadata::wire::frame::{read_frame, send_encoded, within};
 use palisade_sidecar_metadata::wire::hello::Hello;
 use palisade_sidecar_metadata::wire::session::health::{
-    HealthAnswer, HealthReport, LookupAnswerV10, LookupV10, REPORT_BYTES_MAX, from_json, to_json,
+    HealthReport, LookupAnswerV10, LookupV10, REPORT_BYTES_MAX, from_json, to_json,
 };
 use palisade_sidecar_metadata::wire::session::{
     Lookup, LookupAnswer, MetadataPoint, PartitionOwner, StreamOwners,
@@ -85,8 +85,8 @@ async fn answer(
         }
         Versioned::V10(LookupV10::Health { wall_ms, report }) => {
             let report = Arc::clone(last_report.insert(Arc::new(from_json(&report)?)));
-            let time_ms = context.role.record_health_report(hello, wall_ms, report);
-            Versioned::V10(LookupAnswerV10::Health(to_json(&HealthAnswer { time_ms })))
+            let answer = context.role.record_health_report(hello, wall_ms, report);
+            Versioned::V10(LookupAnswerV10::Health(to_json(&answer)))
         }
     };
     answer.send(stream).await

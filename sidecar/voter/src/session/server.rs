@@ -4,6 +4,7 @@
 //! It never takes leadership from Raft metrics. Only a leader check allows it to renew a lease or
 //! to declare a node gone.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -462,7 +463,25 @@ async fn notify_changes(context: Arc<SessionContext>, mut stopped: watch::Receiv
                 lane.changed.send_replace(());
             }
         }
+        drop(control);
+        push_deletions(&context, told.index, view.index);
         told = MetadataPoint { lineage: view.lineage, index: view.index };
+    }
+}
+
+/// Tells the nodes with replicas about the deletions after the log index `told`, up to
+/// `index_last`. A node that misses this push is told again by a voter that waits for it, or asks.
+fn push_deletions(context: &SessionContext, told: u64, index_last: u64) {
+    let mut by_node: BTreeMap<NodeId, Vec<u128>> = BTreeMap::new();
+    let deletions = context.role.deletions_after(told);
+    for logged in deletions.iter().filter(|logged| logged.index <= index_last) {
+        for node in &logged.deletion.holders {
+            let streams = logged.deletion.streams.iter().map(|stream| stream.as_u128());
+            by_node.entry(*node).or_default().extend(streams);
+        }
+    }
+    for (node, streams) in by_node {
+        context.send_request(node.0, FromVoter::Deleted(streams));
     }
 }
 

@@ -28,6 +28,10 @@ pub const LISTED_LEARNERS_MAX: usize = 64;
 /// How many successions one report lists, and how many partitions in all of them.
 pub const LISTED_SUCCESSIONS_MAX: usize = 256;
 pub const SUCCEEDED_PARTITIONS_MAX: usize = 8192;
+/// How many deleted streams one report lists.
+pub const LISTED_DELETIONS_MAX: usize = 256;
+/// How many deleted streams one answer lists. An answer must fit in the size of a hello.
+pub const ORDERED_DELETIONS_MAX: usize = 64;
 /// Wall clocks that are at most this far apart agree.
 pub const CLOCKS_AGREE_WITHIN: Duration = Duration::from_secs(2);
 
@@ -93,6 +97,10 @@ pub struct HealthReport {
     /// The learners that the node is catching up.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub learners: Vec<LearnerProgress>,
+    /// The streams of whose deletion the node has recently been told, and of which it has no
+    /// replica left. `None` from a node of release 0.4.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deleted: Option<Vec<Uuid>>,
 }
 
 /// Some partitions of one stream that a node serves in one self-elected epoch.
@@ -181,11 +189,14 @@ pub struct PartitionLag {
 }
 
 /// A voter's response to a health report.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct HealthAnswer {
     /// The cluster's time in milliseconds since the Unix epoch, or `None` if too few clocks agree.
     pub time_ms: Option<u64>,
+    /// Streams whose deletion has committed, and that the report has not listed as deleted.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub deleted: Vec<Uuid>,
 }
 
 impl PeerLag {
@@ -234,16 +245,28 @@ mod tests {
         r#""follows_crash":true,"successions":[{"stream":"00000000-0000-0000-0000-000000000008","#,
         r#""epoch":1,"indexes":[9]}],"learners":[{"partition":"#,
         r#"{"stream":"00000000-0000-0000-0000-000000000008","index":9},"node":4,"#,
-        r#""copied_records":1,"total_records":2}]}"#,
+        r#""copied_records":1,"total_records":2}],"#,
+        r#""deleted":["00000000-0000-0000-0000-000000000008"]}"#,
     );
 
     #[test]
     fn frames_keep_their_bytes() {
         let question = LookupV10::Health { wall_ms: 300, report: "{}".to_owned() };
-        let answer = LookupAnswerV10::Health(to_json(&HealthAnswer { time_ms: Some(7) }));
+        let answer = HealthAnswer { time_ms: Some(7), deleted: Vec::new() };
+        let answer = LookupAnswerV10::Health(to_json(&answer));
 
         assert_eq!(Versioned::<(), _>::V10(question).encode(), b"\x0a\x00\xac\x02\x02{}");
         assert_eq!(Versioned::<(), _>::V10(answer).encode(), b"\x0a\x00\x0d{\"time_ms\":7}");
+    }
+
+    #[test]
+    fn largest_answer_fits_in_what_a_node_reads() {
+        let deleted = vec![Uuid::nil(); ORDERED_DELETIONS_MAX];
+        let answer = to_json(&HealthAnswer { time_ms: Some(u64::MAX), deleted });
+
+        let frame = Versioned::<(), _>::V10(LookupAnswerV10::Health(answer)).encode();
+
+        assert!(frame.len() <= crate::wire::frame::HELLO_BYTES_MAX);
     }
 
     #[test]

@@ -9,6 +9,7 @@ use palisade_sidecar_metadata::state::{Duty, Node, NodeId, View};
 use palisade_sidecar_metadata::wire::session::health::HealthReport;
 use tokio::time::Instant;
 
+use super::deletions::AwaitedDeletions;
 use super::outages::{Outage, Outages};
 
 /// The time agreed by all clocks is cached for this long. With many nodes it is too costly to
@@ -54,6 +55,7 @@ pub(crate) struct HealthBoard {
     registrations: Mutex<Registrations>,
     outages: Mutex<(Option<Instant>, Outages)>,
     counted_time: Mutex<Option<(Instant, u64)>>,
+    pub(super) deletions: AwaitedDeletions,
 }
 
 /// The incarnations that should report, and when this voter first knew of each.
@@ -120,6 +122,10 @@ impl HealthBoard {
         if let Some(known) = lock(&self.reports).get_mut(&node) {
             known.is_closed |= Arc::ptr_eq(&known.report, report);
         }
+    }
+
+    pub(super) fn latest(&self, node: NodeId) -> Option<Received> {
+        lock(&self.reports).get(&node).cloned()
     }
 
     pub(super) fn all(&self) -> BTreeMap<NodeId, Received> {

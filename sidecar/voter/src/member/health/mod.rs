@@ -6,9 +6,11 @@
 mod board;
 mod cluster_health;
 mod cluster_time;
+mod deletions;
 mod findings;
 mod outages;
 mod placement_findings;
+mod queue_findings;
 #[cfg(test)]
 mod tests;
 mod tolerance;
@@ -29,7 +31,7 @@ use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::state::{Duty, NodeId};
 use palisade_sidecar_metadata::status::Finding;
 use palisade_sidecar_metadata::wire::hello::Hello;
-use palisade_sidecar_metadata::wire::session::health::HealthReport;
+use palisade_sidecar_metadata::wire::session::health::{HealthAnswer, HealthReport};
 
 use super::context::VoterContext;
 use super::metadata_role::MetadataRole;
@@ -39,24 +41,27 @@ use crate::member::diagnostics::host_info::wall_clock_ms;
 const FRESH_FOR_MIN: Duration = Duration::from_secs(2);
 
 impl MetadataRole {
-    /// Stores the report of the node that sent `hello`, and returns the cluster's time.
+    /// Stores the report of the node that sent `hello`, and returns the answer to it.
     pub(crate) fn record_health_report(
         &self,
         hello: &Hello,
         wall_ms: u64,
         report: Arc<HealthReport>,
-    ) -> Option<u64> {
+    ) -> HealthAnswer {
         let voter = &self.voter;
         let view = self.view();
         voter.health_reports.expect_reports(&view);
         voter.health_reports.sample_outages(&view);
+        let mut deleted = Vec::new();
         if let Some(node) = hello.node.and_then(|node| view.node(NodeId(node))) {
             let incarnation = hello.incarnation;
             let at = Instant::now();
             let received = Received { report, incarnation, wall_ms, at, is_closed: false };
-            voter.health_reports.post(node, received, voter.report_fresh_for());
+            voter.health_reports.post(node, received.clone(), voter.report_fresh_for());
+            deleted = voter.health_reports.deletions.answer(node.id, &received.report);
         }
-        voter.cluster_time_ms(Some((hello.name.as_str(), wall_ms)))
+        let time_ms = voter.cluster_time_ms(Some((hello.name.as_str(), wall_ms)));
+        HealthAnswer { time_ms, deleted }
     }
 
     /// Records that a node has closed the connection on which `report` was its last report.
@@ -85,6 +90,7 @@ impl MetadataRole {
         let mut found = findings::examine(&health);
         found.extend(placement_findings::examine(view));
         found.extend(placement_findings::check_rebuild(view, &conditions));
+        found.extend(queue_findings::check_dead_letters(view));
         found.extend(findings::check_voter_clock(self.name(), self.clock_ahead_ms()));
         found
     }
