@@ -100,7 +100,7 @@ pub(crate) async fn restore_metadata(cluster: &Cluster) -> anyhow::Result<()> {
 }
 
 /// The operator's last drain can outlast the faults, and a drained node takes no new replica.
-async fn end_drains(cluster: &Cluster) -> anyhow::Result<()> {
+pub(crate) async fn end_drains(cluster: &Cluster) -> anyhow::Result<()> {
     for node in node::all(cluster).iter().map(ToString::to_string) {
         let serve = AdminChange::SetDuty { node, duty: Duty::Serving, expected_version: None };
         change(cluster, serve).await?;

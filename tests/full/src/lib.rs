@@ -6,6 +6,7 @@
 mod backups;
 mod calm;
 mod compaction;
+mod deletions;
 mod disasters;
 mod kafka;
 mod liveness;
@@ -25,6 +26,7 @@ use palisade_sidecar::types::Policy;
 use palisade_testkit::{Fault, Report, Simulation};
 
 pub use self::compaction::mutations::mutate_compaction;
+pub use self::deletions::mutate_deletion;
 pub use self::script::Reached;
 
 /// Runs one seed with some of `faults`. With `is_safety_only`, it does not wait to see whether the

@@ -47,6 +47,15 @@ pub(crate) fn replica_of(node: Member, partition: &str) -> Option<Partition> {
     node.engine()?.find(&partition.parse().expect("the name is valid"))
 }
 
+/// Returns the partitions of the stream `id` that a running node owns.
+pub(crate) fn owned_replicas(node: Member, id: u128) -> Vec<Partition> {
+    let node = RUNNING.with_borrow(|nodes| nodes.get(&node.to_string())?.upgrade());
+    let Some(engine) = node.and_then(|node| node.engine()) else { return Vec::new() };
+    let mut owned = engine.partitions();
+    owned.retain(|replica| replica.id.stream.0 == id && replica.owned.is_some());
+    owned.iter().filter_map(|replica| engine.partition(&replica.id)).collect()
+}
+
 pub(crate) async fn run(config: NodeConfig, rules: Rules) -> Result<(), Error> {
     let mut kafka = BrokerConfig::default();
     (kafka.listen, kafka.creates_topics) = ((config.listen.ip(), kafka::PORT).into(), false);

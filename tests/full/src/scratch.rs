@@ -17,7 +17,7 @@ use palisade_workload::pace::Pace;
 use palisade_workload::target::ADMIN_DEADLINE;
 use uuid::Uuid;
 
-use crate::node;
+use crate::{deletions, node};
 
 pub(crate) const STREAM: &str = "scratch";
 const SEGMENT_BYTES: u64 = 64 << 10;
@@ -29,6 +29,8 @@ pub(crate) struct Scratch<'a> {
     client: DataClient,
     /// The id of the stream, while it exists.
     id: Option<u128>,
+    /// The ids of the earlier streams, whose deletion has succeeded.
+    deleted: Vec<u128>,
     partitions: u32,
     is_limited: bool,
     /// The first byte of each record that must be readable, by partition and offset.
@@ -39,7 +41,8 @@ impl Scratch<'_> {
     pub(crate) fn new(cluster: &Cluster, pace: Pace) -> Scratch<'_> {
         let client = node::new_client(cluster);
         let kept = BTreeMap::new();
-        Scratch { cluster, pace, client, id: None, partitions: 1, is_limited: false, kept }
+        let deleted = Vec::new();
+        Scratch { cluster, pace, client, id: None, deleted, partitions: 1, is_limited: false, kept }
     }
 
     /// Works until it is dropped.
@@ -54,6 +57,9 @@ impl Scratch<'_> {
                 12 => self.trim().await,
                 // Errors are expected during a fault. The last check finds a record that is gone.
                 _ => drop(self.append().await),
+            }
+            for id in &self.deleted {
+                deletions::check_not_served(self.cluster, STREAM, *id).await;
             }
             self.pace.wait().await;
         }
@@ -129,7 +135,7 @@ impl Scratch<'_> {
     async fn delete(&mut self) {
         let delete = AdminChange::DeleteStream { name: STREAM.to_owned(), expected_version: None };
         if self.give_up_records(delete).await {
-            self.id = None;
+            self.deleted.extend(self.id.take());
         }
     }
 

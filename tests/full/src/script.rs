@@ -17,6 +17,7 @@ use palisade_workload::target::{Target, until};
 
 use crate::backups::{Backups, back_up_dying_jobs};
 use crate::compaction::workload::Compacted;
+use crate::deletions::{Success, delete_before_an_outage};
 use crate::operator::{Operator, SINGLE, destroys_data};
 use crate::scratch::Scratch;
 use crate::transfers::Transfers;
@@ -92,6 +93,7 @@ pub(crate) async fn run(
         1 => disasters::restore_metadata(cluster).await?,
         2 => back_up_dying_jobs(cluster).await?,
         3..8 if !is_safety_only => calm::disturb_a_follower(cluster).await?,
+        8..11 => delete_before_an_outage(cluster, Success::Admitted).await?,
         _ => {}
     }
     Ok(reached)

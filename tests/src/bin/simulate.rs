@@ -262,7 +262,9 @@ fn main() -> ExitCode {
             Tally::of(&EngineRule::ALL.map(|rule| mutate_engine(rule, arguments.first_seed)));
     }
     if arguments.mutations && arguments.full {
-        for result in palisade_full_simulation::mutate_compaction(arguments.first_seed) {
+        let deletion = palisade_full_simulation::mutate_deletion(arguments.first_seed);
+        let compaction = palisade_full_simulation::mutate_compaction(arguments.first_seed);
+        for result in compaction.chain([deletion]) {
             total.on_engines.run += 1;
             match result {
                 Ok(()) => total.on_engines.caught += 1,
