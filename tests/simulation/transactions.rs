@@ -140,6 +140,7 @@ fn transfers_keep_their_sum_and_readers_see_only_commits() {
             "expired",
             "fenced",
             "full disk",
+            "refused trim",
             "repeated end",
             "retention",
             "trim",

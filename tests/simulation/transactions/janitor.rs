@@ -2,6 +2,7 @@
 //! full disk, and ends that arrive late.
 
 use fastrand::Rng;
+use palisade_engine::error::ChangeError;
 use palisade_engine::transactions::Phase;
 use palisade_engine::{Offset, Partition, Setting};
 
@@ -17,9 +18,14 @@ pub(super) async fn run(bank: &Bank<'_>, mut random: Rng) {
                 let journal = bank.log(log).await;
                 wait_for_open_transaction(bank, &journal, &mut random).await;
                 let end = journal.watermarks().committed.0;
-                let distance_max = if random.bool() { end } else { end.min(4) };
-                let to = Offset(end - random.u64(..=distance_max));
-                journal.trim(to).await.iter().for_each(|_| bank.books.reach("trim"));
+                let is_open = journal.stable_offset() < Offset(end);
+                let to =
+                    Offset(if is_open && random.u8(..4) > 0 { end } else { random.u64(..=end) });
+                match journal.trim(to).await {
+                    Ok(_) => bank.books.reach("trim"),
+                    Err(ChangeError::OpenTransaction { .. }) => bank.books.reach("refused trim"),
+                    Err(_) => {}
+                }
                 bank.books.note_start(log, journal.watermarks().log_start);
             }
             10 => {

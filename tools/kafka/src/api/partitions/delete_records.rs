@@ -108,6 +108,7 @@ async fn trim(
     match partition.trim(to).await {
         Ok(start) => Ok(start.0.cast_signed()),
         Err(ChangeError::Busy { .. }) => Err(ErrorCode::REQUEST_TIMED_OUT),
+        Err(ChangeError::OpenTransaction { .. }) => Err(ErrorCode::POLICY_VIOLATION),
         Err(ChangeError::OutOfRange { .. }) => Err(ErrorCode::OFFSET_OUT_OF_RANGE),
         Err(
             error @ (ChangeError::DiskFull { .. }
