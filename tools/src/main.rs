@@ -61,7 +61,7 @@ async fn run_log(command: &LogCommand, json: bool) -> anyhow::Result<Outcome> {
         LogCommand::Append(args) => log::append::run(args, json).await,
         LogCommand::Read(args) => log::read::run(args, json),
         LogCommand::Delete(args) => log::delete::run(args, json).await,
-        LogCommand::Kept { path } => log::kept::run(path, json),
+        LogCommand::Kept { path, raw } => log::kept::run(path, *raw, json),
         LogCommand::Show(args) => log::show::run(args, json),
         LogCommand::Verify(args) => log::verify::run(args, json),
         LogCommand::Repair(args) => log::repair::run(args, json).await,

@@ -1,6 +1,7 @@
 //! Tests the offline log commands as scripts use them: input and output bytes, exit codes and
 //! refusals.
 
+mod hidden;
 mod kept;
 
 use std::fs::File;

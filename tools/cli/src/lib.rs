@@ -39,7 +39,8 @@ pub use client::{ClientArgs, ConsumeArgs, Partitioner, ProduceArgs, ProducerName
 pub use config::{ConfigCommand, ConfigGetArgs, ConfigSetArgs};
 pub use group::{GroupArgs, GroupCommand, GroupListArgs, GroupResetArgs};
 pub use log::{
-    LogAppendArgs, LogCommand, LogDeleteArgs, LogDirectoryArgs, LogReadArgs, LogRepairArgs,
+    DiskArgs, LogAppendArgs, LogCommand, LogDeleteArgs, LogDirectoryArgs, LogReadArgs,
+    LogRepairArgs,
 };
 pub use node::{NodeAdminCommand, NodeCommand, NodeDutyArgs, NodeShowArgs};
 pub use op::{OpCommand, OpShowArgs};

@@ -13,7 +13,7 @@ pub enum LogCommand {
     /// Append standard input to a partition, one record per line. All records are synced before the
     /// command exits.
     Append(LogAppendArgs),
-    /// Print the records of a partition, one per line.
+    /// Print the records of a partition that `consume` would print, one per line.
     Read(LogReadArgs),
     /// List the partitions in a data directory.
     Show(LogDirectoryArgs),
@@ -35,7 +35,20 @@ pub enum LogCommand {
     Kept {
         /// A data directory, to list its files of saved records, or one such file, to print it.
         path: PathBuf,
+        /// Also print the deleted and the aborted records, and those of a transaction whose end is
+        /// not in the file. Each is marked: `[deleted]`, `[aborted]` or `[undecided]`.
+        #[arg(long)]
+        raw: bool,
     },
+}
+
+/// The flag of the commands that write to the data directory.
+#[derive(Clone, Copy, Debug, Args)]
+pub struct DiskArgs {
+    /// Use a disk whose syncs are known not to flush, such as ext4 with `nobarrier`. A power cut
+    /// can then lose acknowledged records.
+    #[arg(long, env = "PALISADE_ALLOW_UNFLUSHED_SYNCS")]
+    pub allow_unflushed_syncs: bool,
 }
 
 #[derive(Debug, Args)]
@@ -55,6 +68,8 @@ pub struct LogAppendArgs {
     /// The I/O backend.
     #[arg(long, value_enum, default_value = "auto")]
     pub io: Io,
+    #[command(flatten)]
+    pub disk: DiskArgs,
 }
 
 #[derive(Debug, Args)]
@@ -71,6 +86,10 @@ pub struct LogReadArgs {
     /// The maximum number of records to print.
     #[arg(long, value_name = "N", value_parser = parse_count)]
     pub limit: Option<u64>,
+    /// Also print the stored records that `consume` hides. Each is marked: `[deleted]`,
+    /// `[aborted]`, `[undecided]` in an open transaction, or `[held-back]` behind one.
+    #[arg(long)]
+    pub raw: bool,
 }
 
 #[derive(Debug, Args)]
@@ -78,6 +97,8 @@ pub struct LogRepairArgs {
     /// The data directory. Recovery always covers all of its partitions.
     #[arg(value_name = "DIR")]
     pub directory: PathBuf,
+    #[command(flatten)]
+    pub disk: DiskArgs,
 }
 
 #[derive(Debug, Args)]
@@ -87,6 +108,8 @@ pub struct LogDeleteArgs {
     pub directory: PathBuf,
     /// The partition, for example `orders/3`, or its id if two partitions have that name.
     pub partition: String,
+    #[command(flatten)]
+    pub disk: DiskArgs,
 }
 
 #[derive(Debug, Args)]

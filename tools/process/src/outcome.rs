@@ -4,6 +4,7 @@ use std::fmt;
 use std::process::ExitCode;
 
 use palisade_engine::error::OpenError;
+use palisade_engine::io::UnflushedSyncs;
 use palisade_sidecar::admin::AdminAnswer;
 
 /// The exit codes that docs/REFERENCE.md lists. clap itself exits with 2 on a usage error.
@@ -36,6 +37,13 @@ impl From<Outcome> for ExitCode {
 /// An error that leads to [`Outcome::Refused`]. The message says what to do.
 #[derive(Debug)]
 pub struct Refusal(pub String);
+
+impl Refusal {
+    /// Refuses a data directory, and names the flag that accepts it.
+    pub fn of_unflushed(unflushed: &UnflushedSyncs) -> Refusal {
+        Refusal(format!("{unflushed}; or accept that risk with --allow-unflushed-syncs"))
+    }
+}
 
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -88,6 +88,8 @@ impl Scratch {
             .shards(common.shards.into())
             .arena_bytes(arena)
             .io(common.io.into())
+            // The data is disposable, and the engine still warns of such a disk.
+            .allow_unflushed_syncs(true)
             .open();
         opened.map_err(|error| match error {
             OpenError::Locked { .. } => anyhow!(Refusal(error.to_string())),

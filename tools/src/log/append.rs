@@ -30,7 +30,7 @@ type NextBatch = anyhow::Result<RecordBatch>;
 
 pub(crate) async fn run(args: &LogAppendArgs, json: bool) -> anyhow::Result<Outcome> {
     let name = super::parse_name(&args.partition)?;
-    let engine = super::open_standalone(&args.directory, args.io)?;
+    let engine = super::open_standalone(&args.directory, args.io, args.disk)?;
     let partition = engine.open_partition(&name).await.map_err(|error| match error {
         CreateError::NameSetAside { .. } | CreateError::NameAmbiguous { .. } => {
             anyhow!(Refusal(error.to_string()))

@@ -14,7 +14,7 @@ pub(crate) async fn run(args: &LogDeleteArgs, json: bool) -> anyhow::Result<Outc
     let name = parse_name(&args.partition)?;
     let contents = offline::inspect(directory).map_err(offline_error)?;
     let id = contents.id_of(directory, &name).map_err(offline_error)?;
-    let engine = open_standalone(directory, Io::Auto)?;
+    let engine = open_standalone(directory, Io::Auto, args.disk)?;
     let deleted = engine.delete_partition(id).await;
     let is_offline = engine.failed_copies().iter().any(|(failed, _)| *failed == id);
     let closed = close_engine(engine).await;

@@ -1,20 +1,19 @@
 //! `palisade log kept`: shows the records that replicas saved before truncating them after an
 //! unclean election.
 
-use std::convert::Infallible;
 use std::io::Write;
-use std::ops::ControlFlow;
 use std::path::Path;
 
 use anyhow::anyhow;
+use palisade_engine::id::Offset;
 use palisade_engine::offline::{self, KeptError, KeptFile};
 use serde_json::json;
 
-use crate::kafka_batch::{Shown, for_each_record};
+use super::printer::{Printer, Selection};
 use crate::outcome::{Outcome, UsageError};
 
 /// Lists the files of a data directory, or prints the records of one file.
-pub(crate) fn run(path: &Path, json: bool) -> anyhow::Result<Outcome> {
+pub(crate) fn run(path: &Path, is_raw: bool, json: bool) -> anyhow::Result<Outcome> {
     if path.is_dir() {
         list(path, json)?;
     } else {
@@ -23,7 +22,7 @@ pub(crate) fn run(path: &Path, json: bool) -> anyhow::Result<Outcome> {
                 "is neither a data directory nor a `.records` file from its `set-aside` directory";
             anyhow!(UsageError(format!("{} {what}", path.display())))
         })?;
-        print_records(&file, json)?;
+        print_records(&file, is_raw, json)?;
     }
     Ok(Outcome::Done)
 }
@@ -50,28 +49,26 @@ fn list(directory: &Path, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn print_records(file: &KeptFile, json: bool) -> anyhow::Result<()> {
-    let batches = file.batches()?;
+fn print_records(file: &KeptFile, is_raw: bool, is_json: bool) -> anyhow::Result<()> {
+    let mut batches = file.batches()?;
+    let mut printer = Printer::new(Selection {
+        partition: file.partition.index.0,
+        from: Offset(0),
+        from_time_us: 0,
+        records_max: u64::MAX,
+        is_raw,
+        is_json,
+    });
     let mut failure: Option<KeptError> = None;
     super::print(|out| {
-        for batch in batches.map_while(|batch| batch.map_err(|error| failure = Some(error)).ok()) {
-            let records = batch.full_records().map_err(std::io::Error::other)?;
-            let records = records.map(|(offset, record)| (offset.0, record));
-            let show = |shown: Shown<'_>| {
-                if json {
-                    let mut line = shown.to_json(file.partition.index.0, batch.append_time().0);
-                    line["epoch"] = batch.epoch().to_string().into();
-                    writeln!(out, "{line}")?;
-                } else {
-                    out.write_all(shown.record.value())?;
-                    out.write_all(b"\n")?;
-                }
-                Ok(ControlFlow::<Infallible>::Continue(()))
-            };
-            let shape = (batch.encoding().layout, batch.records());
-            let ControlFlow::Continue(()) = for_each_record(shape, records, 0, show)?;
+        while let Some(next) = batches.next_raw() {
+            match next {
+                Ok((batch, status)) => _ = printer.print(out, &batch, status)?,
+                Err(error) => failure = Some(error),
+            }
         }
         Ok(())
     })?;
+    printer.warn_if_withheld();
     failure.map_or(Ok(()), |error| Err(error.into()))
 }

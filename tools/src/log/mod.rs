@@ -3,6 +3,7 @@
 pub(crate) mod append;
 pub(crate) mod delete;
 pub(crate) mod kept;
+mod printer;
 pub(crate) mod read;
 pub(crate) mod repair;
 pub(crate) mod show;
@@ -12,7 +13,8 @@ use std::io::{self, BufWriter, StdoutLock, Write};
 use std::path::Path;
 
 use anyhow::{Context, anyhow};
-use palisade_cli::Io;
+use palisade_cli::{DiskArgs, Io};
+use palisade_engine::error::OpenError;
 use palisade_engine::id::PartitionName;
 use palisade_engine::offline::OfflineError;
 use palisade_engine::{Engine, EngineBuilder, offline};
@@ -20,23 +22,27 @@ use palisade_engine::{Engine, EngineBuilder, offline};
 use crate::outcome::{Refusal, UsageError, is_refusal};
 
 /// Opens a directory as a standalone engine. This runs crash recovery if needed.
-fn open_standalone(directory: &Path, io: Io) -> anyhow::Result<Engine> {
-    open_engine(directory, builder_of(directory).io(io.into()))
+fn open_standalone(directory: &Path, io: Io, disk: DiskArgs) -> anyhow::Result<Engine> {
+    open_engine(directory, builder_of(directory, disk).io(io.into()))
 }
 
 /// Returns a builder that keeps the directory's shard count, because another count would copy its
 /// packs. A directory without packs gets one shard.
-fn builder_of(directory: &Path) -> EngineBuilder {
+fn builder_of(directory: &Path, disk: DiskArgs) -> EngineBuilder {
     // The directory may not exist yet. Opening it reports any other error.
     let shards = offline::shard_count(directory).ok().flatten();
-    Engine::builder(directory).shards(shards.unwrap_or(1))
+    Engine::builder(directory)
+        .shards(shards.unwrap_or(1))
+        .allow_unflushed_syncs(disk.allow_unflushed_syncs)
 }
 
 /// Opens a directory. If it is in use, belongs to another cluster or cannot be written, the error
 /// is a refusal.
 fn open_engine(directory: &Path, builder: EngineBuilder) -> anyhow::Result<Engine> {
     builder.open().map_err(|error| {
-        if is_refusal(&error) {
+        if let OpenError::UnflushedSyncs(unflushed) = &error {
+            anyhow!(Refusal::of_unflushed(unflushed))
+        } else if is_refusal(&error) {
             anyhow!(Refusal(error.to_string()))
         } else {
             anyhow!(error).context(format!("opening {}", directory.display()))

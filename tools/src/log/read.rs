@@ -1,15 +1,16 @@
 //! `palisade log read`: prints the records of a partition as raw bytes, one per line.
 
-use std::io::{BufWriter, Write};
+use std::io::{BufWriter, Stdout, Write};
 use std::ops::ControlFlow;
 use std::sync::mpsc;
 
 use palisade_cli::LogReadArgs;
 use palisade_cli::Start;
+use palisade_engine::StoredBatch;
 use palisade_engine::id::Offset;
-use palisade_engine::offline;
+use palisade_engine::offline::{self, BatchStatus};
 
-use crate::kafka_batch::{Shown, for_each_record};
+use super::printer::{Printer, Selection};
 use crate::outcome::{Outcome, UsageError};
 
 pub(crate) fn run(args: &LogReadArgs, json: bool) -> anyhow::Result<Outcome> {
@@ -26,24 +27,20 @@ pub(crate) fn run(args: &LogReadArgs, json: bool) -> anyhow::Result<Outcome> {
     };
     args.from.warn_if_ahead();
     let (failed, failure) = mpsc::channel();
-    let mut printer = Printer {
-        out: BufWriter::with_capacity(1 << 20, std::io::stdout()),
+    let printer = Printer::new(Selection {
         partition: name.index.0,
         from: from.unwrap_or(Offset(0)),
         from_time_us: args.from.time_us().unwrap_or(0),
-        left: args.limit.unwrap_or(u64::MAX),
-        json,
-        failed,
-    };
-    let visit = move |batch: &palisade_engine::StoredBatch| match printer.print(batch) {
-        Ok(flow) => flow,
-        Err(error) => {
-            printer.fail(error);
-            ControlFlow::Break(())
-        }
-    };
-    // The printer is dropped before this returns, so it has reported the result of its final flush.
-    let outcome = offline::read(&args.directory, &name, from, visit);
+        records_max: args.limit.unwrap_or(u64::MAX),
+        is_raw: args.raw,
+        is_json: json,
+    });
+    let out = BufWriter::with_capacity(1 << 20, std::io::stdout());
+    let mut output = Output { printer, out, failed };
+    // The output is dropped before this returns, so it has reported the result of its final flush.
+    let outcome = offline::read_raw(&args.directory, &name, from, move |batch, status| {
+        output.print(batch, status)
+    });
     if let Ok(error) = failure.try_recv() {
         return Err(error.into());
     }
@@ -51,40 +48,19 @@ pub(crate) fn run(args: &LogReadArgs, json: bool) -> anyhow::Result<Outcome> {
     Ok(Outcome::Done)
 }
 
-struct Printer<W: Write> {
-    out: W,
-    partition: u32,
-    from: Offset,
-    from_time_us: u64,
-    left: u64,
-    json: bool,
+/// Prints on the thread of the read, and sends its errors back.
+struct Output {
+    printer: Printer,
+    out: BufWriter<Stdout>,
     failed: mpsc::Sender<std::io::Error>,
 }
 
-impl<W: Write> Printer<W> {
-    fn print(&mut self, batch: &palisade_engine::StoredBatch) -> std::io::Result<ControlFlow<()>> {
-        if batch.append_time().0 < self.from_time_us {
-            return Ok(ControlFlow::Continue(()));
-        }
-        let records = batch.full_records().map_err(std::io::Error::other)?;
-        let records = records.map(|(offset, record)| (offset.0, record));
-        let from = self.from.0;
-        let show = |shown: Shown<'_>| {
-            let Some(fewer) = self.left.checked_sub(1) else { return Ok(ControlFlow::Break(())) };
-            self.left = fewer;
-            if self.json {
-                let mut line = shown.to_json(self.partition, batch.append_time().0);
-                line["epoch"] = batch.epoch().to_string().into();
-                writeln!(self.out, "{line}")?;
-            } else {
-                self.out.write_all(shown.record.value())?;
-                self.out.write_all(b"\n")?;
-            }
-            Ok(ControlFlow::Continue(()))
-        };
-        let flow =
-            for_each_record((batch.encoding().layout, batch.records()), records, from, show)?;
-        Ok(if self.left == 0 { ControlFlow::Break(()) } else { flow })
+impl Output {
+    fn print(&mut self, batch: &StoredBatch, status: BatchStatus) -> ControlFlow<()> {
+        self.printer.print(&mut self.out, batch, status).unwrap_or_else(|error| {
+            self.fail(error);
+            ControlFlow::Break(())
+        })
     }
 
     fn fail(&self, error: std::io::Error) {
@@ -93,10 +69,11 @@ impl<W: Write> Printer<W> {
     }
 }
 
-impl<W: Write> Drop for Printer<W> {
+impl Drop for Output {
     fn drop(&mut self) {
         if let Err(error) = self.out.flush() {
             self.fail(error);
         }
+        self.printer.warn_if_withheld();
     }
 }

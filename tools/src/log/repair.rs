@@ -18,10 +18,10 @@ pub(crate) async fn run(args: &LogRepairArgs, json: bool) -> anyhow::Result<Outc
     let directory = &args.directory;
     let identity = offline::inspect(directory).map_err(offline_error)?.identity;
     let engine = match identity.mode {
-        DirectoryMode::Standalone => open_standalone(directory, Io::Auto)?,
+        DirectoryMode::Standalone => open_standalone(directory, Io::Auto, args.disk)?,
         DirectoryMode::Cluster { cluster } => {
             let coordinator = Coordinator { node: identity.node, cluster };
-            let builder = builder_of(directory).io(IoChoice::Auto);
+            let builder = builder_of(directory, args.disk).io(IoChoice::Auto);
             open_engine(directory, builder.coordinator(coordinator))?
         }
     };
