@@ -6,7 +6,7 @@ use std::io::{Write, stdout};
 use anyhow::{Context, bail};
 use comfy_table::Table;
 use comfy_table::presets::UTF8_FULL_CONDENSED;
-use futures_util::future::try_join_all;
+use futures_util::stream::{self, StreamExt, TryStreamExt};
 use palisade_cli::{ClientArgs, GroupArgs, GroupCommand, GroupListArgs, GroupResetArgs};
 use palisade_process::quantities::counted;
 use palisade_sidecar::admin::AdminClient;
@@ -14,6 +14,7 @@ use palisade_sidecar::client::{ClientError, DataClient, DataError, GroupClient, 
 use palisade_sidecar::types::GROUPS_SUFFIX;
 use serde::Serialize;
 
+use super::positions::LOOKUPS_AT_ONCE;
 use super::{classify, connect};
 use crate::outcome::{Outcome, UsageError};
 
@@ -107,8 +108,9 @@ async fn reset(args: &GroupResetArgs, json: bool) -> anyhow::Result<Outcome> {
     let (client, stream) = find(&args.group).await?;
     let partitions =
         super::partitions(&client, &args.group.client, &stream, args.partition).await?;
+    let resolve = |partition: &u32| args.to.offset_in(&client, &stream, *partition);
     let offsets =
-        try_join_all(partitions.iter().map(|it| args.to.offset_in(&client, &stream, *it)));
+        stream::iter(&partitions).map(resolve).buffered(LOOKUPS_AT_ONCE).try_collect::<Vec<_>>();
     let offsets: Vec<_> =
         partitions.iter().copied().zip(offsets.await.map_err(classify)?).collect();
     GroupClient::new(client.clone(), &stream)
@@ -181,8 +183,8 @@ async fn progress(
     let marks = |partition| async move {
         Ok::<_, ClientError>((partition, client.watermarks(stream, partition).await?))
     };
-    let marks = try_join_all(partitions.into_iter().map(marks)).await.map_err(classify)?;
-    let marks = BTreeMap::from_iter(marks);
+    let marks = stream::iter(partitions).map(marks).buffer_unordered(LOOKUPS_AT_ONCE);
+    let marks: BTreeMap<_, _> = marks.try_collect().await.map_err(classify)?;
     let partition = |it: &GroupPosition| {
         let start = marks[&it.partition].log_start;
         let end = marks[&it.partition].committed;

@@ -14,6 +14,8 @@ pub(super) const LOOKUPS_AT_ONCE: usize = 256;
 /// The most partitions of one member. The node stores a join or a commit in one batch, which has
 /// room for this many positions even if the group's name is long.
 const MEMBER_PARTITIONS_MAX: usize = 2048;
+/// The node looks up the logs of one member while it syncs the positions of another.
+const JOINS_AT_ONCE: usize = 2;
 
 /// One consumer's hold on the partitions of a group. Without a group it stores nothing.
 #[derive(Clone, Debug)]
@@ -51,11 +53,9 @@ impl Positions {
         let Some(group) = &self.group else {
             return Ok(partitions.iter().map(|partition| (*partition, from)).collect());
         };
-        let mut starts = Vec::new();
-        for some in partitions.chunks(MEMBER_PARTITIONS_MAX) {
-            starts.extend(self.add_member(group, some, from).await?);
-        }
-        Ok(starts)
+        let chunks = partitions.chunks(MEMBER_PARTITIONS_MAX);
+        let joins: Vec<_> = chunks.map(|some| self.add_member(group, some, from)).collect();
+        stream::iter(joins).buffered(JOINS_AT_ONCE).try_concat().await
     }
 
     async fn add_member(

@@ -11,6 +11,7 @@ use palisade_engine::id::{PartitionIndex, StreamId};
 use palisade_engine::{Engine, Freshness, LogBounds, PartitionId};
 use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::wire::data::{DataError, Watermarks};
+use palisade_sidecar_metadata::wire::reads::Bounds;
 use tokio::time::{Instant, timeout_at};
 
 use crate::Routes;
@@ -158,11 +159,23 @@ impl KnownStream {
         partitions: Vec<u32>,
     ) -> impl Stream<Item = (u32, Result<Watermarks, ClientError>)> + Send + Unpin {
         let look_up = move |partition| async move {
-            let found = self.client.bounds(&self.name, partition).await;
+            let found = match self.own_bounds(partition).await {
+                Some(bounds) => Ok(bounds),
+                None => self.client.bounds(&self.name, partition).await,
+            };
             let found = found.inspect(|bounds| self.learn(partition, bounds.to_log()));
             (partition, found.map(|bounds| bounds.watermarks))
         };
         stream::iter(partitions).map(look_up).buffer_unordered(LOOKUPS_IN_FLIGHT_MAX)
+    }
+
+    /// Returns the confirmed bounds of a partition that this node owns, which needs no request.
+    /// After a failure here, the client finds its cause or the new owner.
+    async fn own_bounds(&self, partition: u32) -> Option<Bounds> {
+        let stream = StreamId(self.client.stream_id(&self.name)?);
+        let id = PartitionId { stream, index: PartitionIndex(partition) };
+        let owned = self.engine.partition(&id).filter(|log| log.serving_epoch().is_some())?;
+        owned.bounds(Freshness::Latest).await.ok().map(|log| Bounds::of(&log))
     }
 
     fn learn(&self, partition: u32, log: LogBounds) {
