@@ -236,7 +236,7 @@ impl Connection {
         match request {
             Outgoing::Data(_) => encoding == 0 || self.version >= VERSION_11,
             Outgoing::Consumer(ConsumerRequest {
-                call: ConsumerCall::HasKafkaMembers { .. },
+                call: ConsumerCall::HasKafkaMembers { .. } | ConsumerCall::IsKafkaTopic,
                 ..
             }) => self.version >= VERSION_18,
             Outgoing::Consumer(_) => self.version >= VERSION_12,

@@ -466,6 +466,23 @@ impl DataClient {
         Ok(StreamRole::of(self.known_stream_id(stream).await?) == StreamRole::Queue)
     }
 
+    /// Returns whether a stream was created or configured through Kafka's protocol. Kafka's clients
+    /// then choose the partitions of its keys, and none of them agrees with [`partition_of`].
+    ///
+    /// The owner of `partition` answers, and any partition will do.
+    ///
+    /// # Errors
+    ///
+    /// [`ClientError::NodeTooOld`], or another [`ClientError`] if the owner did not answer in time
+    /// or has not heard from a voter.
+    pub async fn is_kafka_topic(&self, stream: &str, partition: u32) -> Result<bool, ClientError> {
+        let call = ConsumerCall::IsKafkaTopic;
+        match self.consume(stream, partition, &call, Duration::ZERO).await?.0 {
+            ConsumerResponse::IsKafkaTopic(is_topic) => Ok(is_topic),
+            _ => Err(unexpected("the kind of a stream")),
+        }
+    }
+
     /// Asks the node at `address` for the owners of a stream's partitions, without caching them.
     ///
     /// A node always reports the partitions that it owns itself. Without a majority, that is the

@@ -89,9 +89,9 @@ pub struct ProduceArgs {
     #[arg(long, requires = "key_separator")]
     pub tombstones: bool,
     /// How a key selects its partition. All producers of a stream must agree, or a key's records
-    /// lose their order.
-    #[arg(long, value_enum, default_value = "palisade", conflicts_with = "partition")]
-    pub partitioner: Partitioner,
+    /// lose their order. Keyed input for a Kafka topic needs this flag [default: palisade].
+    #[arg(long, value_enum, conflicts_with = "partition")]
+    pub partitioner: Option<Partitioner>,
     /// Add a header to every record. Repeat the flag for more.
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_header)]
     pub header: Vec<(String, String)>,
@@ -152,9 +152,10 @@ fn parse_header(text: &str) -> Result<(String, String), String> {
 }
 
 /// The values of `--partitioner`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Partitioner {
     /// As Palisade's Rust client does.
+    #[default]
     Palisade,
     /// As Kafka's Java client does.
     Murmur2,

@@ -69,7 +69,7 @@ impl Batcher {
         Batcher {
             framing: Framing::of(args.framed),
             records_max: args.batch,
-            partitioner: args.partitioner,
+            partitioner: args.partitioner.unwrap_or_default(),
             has_tombstones: args.tombstones,
             linger: args.producer.is_none().then_some(args.linger),
             key_separator: args.key_separator.clone().map(String::into_bytes),

@@ -148,8 +148,12 @@ async fn partitions_to_produce_to(
              --partitions"
         ))),
     };
+    if is_hashed && used > 1 && args.partitioner.is_none() {
+        partitioner::check_default(client, stream, used, all.is_some()).await?;
+    }
+    let chosen = args.partitioner.unwrap_or_default();
     Ok(match &args.key {
-        Some(key) => vec![partitioner::partition_of(args.partitioner, key.as_bytes(), used)],
+        Some(key) => vec![partitioner::partition_of(chosen, key.as_bytes(), used)],
         None => (0..used).collect(),
     })
 }

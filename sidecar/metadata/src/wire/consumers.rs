@@ -39,6 +39,8 @@ pub enum ConsumerCall {
         group: String,
         stream: String,
     },
+    /// Asks whether Kafka's clients manage this partition's stream. It needs wire version 18.
+    IsKafkaTopic,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -107,6 +109,7 @@ pub enum ConsumerResponse {
         after: Option<u32>,
     },
     HasKafkaMembers(bool),
+    IsKafkaTopic(bool),
 }
 
 /// A delivered record without its value.

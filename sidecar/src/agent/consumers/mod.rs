@@ -77,6 +77,11 @@ impl ConsumerHost {
         self.hosted.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned()
     }
 
+    /// Returns the routing table. The first call makes the node follow it.
+    pub(crate) fn routes(&self) -> crate::Routes {
+        self.routes.subscribe()
+    }
+
     fn publish(&self, id: PartitionId, hosted: Result<Hosted, DataError>) {
         self.hosted.write().unwrap_or_else(PoisonError::into_inner).insert(id, hosted);
     }

@@ -27,6 +27,9 @@ const RECORD_BUDGET_BYTES: usize = 4 << 10;
 /// The positions with metadata that fit one response.
 const LOADED_MAX: usize = READ_BYTES_MAX / METADATA_BYTES_MAX;
 
+/// How long a call waits for a routing table that has its stream.
+const ROUTES_WAIT: Duration = Duration::from_millis(500);
+
 /// Serves a call. `budget` has one permit for each byte of the connection's large responses.
 pub(super) async fn serve(
     port: &ShardPort,
@@ -64,6 +67,10 @@ pub(super) async fn serve(
             Ok((ConsumerResponse::Done, Batches::default()))
         }
         (ConsumerCall::CreateGroups, _) => Err(DataError::NotALog),
+        (ConsumerCall::IsKafkaTopic, _) => {
+            let is_topic = is_kafka_topic(port, key.stream).await?;
+            Ok((ConsumerResponse::IsKafkaTopic(is_topic), Batches::default()))
+        }
         (ConsumerCall::HasKafkaMembers { group, stream }, _) => {
             partition.epoch().ok_or(DataError::NotOwner)?;
             let host = port.service.consumers.clone();
@@ -100,6 +107,19 @@ async fn check_kafka_members(
         Err(DataError::Unavailable { .. }) if matches!(call, GroupCall::Join { .. }) => Ok(()),
         checked => checked,
     }
+}
+
+async fn is_kafka_topic(port: &ShardPort, stream: u128) -> Result<bool, DataError> {
+    let mut routes = port.service.consumers.routes();
+    let table = tokio::select! {
+        biased;
+        table = routes.wait_for(|table| table.stream_by_id(stream).is_some()) => table,
+        () = port.runtime.sleep(ROUTES_WAIT) => None,
+    };
+    let is_topic = table.and_then(|table| Some(table.stream_by_id(stream)?.is_kafka_topic()));
+    is_topic.ok_or_else(|| DataError::Unavailable {
+        reason: "no voter has sent the stream's labels to this node".to_owned(),
+    })
 }
 
 pub(super) fn hosted(port: &ShardPort, partition: &Partition) -> Result<Hosted, DataError> {

@@ -485,7 +485,9 @@ impl<'a, C: Connection> Requests<'a, C> {
         origin: Origin,
     ) -> Result<(), DataError> {
         self.check_access(ticket, request.partition, |stream| match request.call {
-            ConsumerCall::Queue(QueueCall::Status) => Action::Describe(stream),
+            ConsumerCall::Queue(QueueCall::Status) | ConsumerCall::IsKafkaTopic => {
+                Action::Describe(stream)
+            }
             _ => Action::Consume(stream),
         })?;
         if matches!(request.call, ConsumerCall::Queue(QueueCall::Receive { .. })) {

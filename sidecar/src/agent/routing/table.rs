@@ -36,6 +36,21 @@ pub struct StreamRoute {
 }
 
 impl StreamRoute {
+    /// The label of a stream that was created through Kafka's protocol.
+    pub const KAFKA_TOPIC_LABEL: &str = "palisade.kafka-topic";
+    /// The start of the labels that store a Kafka topic's configs.
+    pub const KAFKA_CONFIG_PREFIX: &str = "kafka.";
+
+    /// Returns whether the stream was created or configured through Kafka's protocol. A topic from
+    /// before release 0.5.0 is recognised only by its configs.
+    #[must_use]
+    pub fn is_kafka_topic(&self) -> bool {
+        let is_kafka = |key: &String| {
+            key == Self::KAFKA_TOPIC_LABEL || key.starts_with(Self::KAFKA_CONFIG_PREFIX)
+        };
+        self.labels.keys().any(is_kafka)
+    }
+
     /// Returns whether this is an ordinary log. Do not append to or read from any other stream: it
     /// is a queue, stores consumer groups, or is still being restored from a backup.
     #[must_use]
