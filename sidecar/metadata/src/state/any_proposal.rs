@@ -6,7 +6,7 @@
 //! | first | second | layout |
 //! |---|---|---|
 //! | operation id: a length, then 16 bytes | [`Command`] | 2 |
-//! | no id: a length of 0 | [`DirectoryCommand`] | 3 to 10 |
+//! | no id: a length of 0 | [`DirectoryCommand`] | 3 to 11 |
 
 use std::fmt;
 
@@ -38,7 +38,7 @@ impl AnyProposal {
             AnyProposal::Public(proposal) => proposal.command != Command::Noop,
             AnyProposal::Directory(DirectoryCommand::Reconcile(changes)) => !changes.is_empty(),
             AnyProposal::Directory(DirectoryCommand::Safeguard(command)) => {
-                command.change != SafeguardChange::Begin
+                !matches!(command.change, SafeguardChange::Begin | SafeguardChange::BeginDefaults)
             }
             AnyProposal::Directory(command) => !matches!(
                 command,

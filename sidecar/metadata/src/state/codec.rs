@@ -6,7 +6,7 @@
 //! more command and table, for labels, layout 5 does so for queues and consumer groups, and layout
 //! 6 for users. Layout 7 adds only a command (`configuration.rs`), and layout 8 commands and a
 //! table (`replication.rs`), as do layouts 9 (`safeguards.rs`) and 10 (`transactions.rs`).
-//! `version1.rs` reads layout 1.
+//! Layout 11 adds rules (`defaults.rs`). `version1.rs` reads layout 1.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -31,8 +31,10 @@ pub const REPLICATION_LAYOUT: u8 = 8;
 pub const SAFEGUARDS_LAYOUT: u8 = 9;
 /// The layout that knows which nodes support transactions, and creates their coordinators.
 pub const TRANSACTIONS_LAYOUT: u8 = 10;
+/// The layout that has settings for new streams, and fits their replicas and policy to the hosts.
+pub const DEFAULTS_LAYOUT: u8 = 11;
 /// The newest layout that this program reads.
-pub const NEWEST_LAYOUT: u8 = TRANSACTIONS_LAYOUT;
+pub const NEWEST_LAYOUT: u8 = DEFAULTS_LAYOUT;
 
 /// An error from decoding a stored value.
 #[derive(Debug, thiserror::Error)]

@@ -62,7 +62,9 @@ impl CompactionConfig {
         given.chain([(LABEL.to_owned(), Some(String::new()))])
     }
 
-    pub(super) fn is_label(key: &str) -> bool {
+    /// Returns whether a label holds a setting of compaction.
+    #[must_use]
+    pub fn is_label(key: &str) -> bool {
         key == LABEL
     }
 

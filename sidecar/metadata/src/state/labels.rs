@@ -51,7 +51,29 @@ pub enum Labelled {
 
 /// All labels.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Labels(SharedMap<Labelled, Arc<BTreeMap<String, String>>>);
+#[serde(from = "LabelTable", into = "LabelTable")]
+pub(super) struct Labels {
+    table: LabelTable,
+    /// The streams with [`RESTORING_LABEL`]. The leader lists them after every change, and most
+    /// streams have other labels.
+    restoring: SharedMap<Uuid, ()>,
+}
+
+type LabelTable = SharedMap<Labelled, Arc<BTreeMap<String, String>>>;
+
+impl From<LabelTable> for Labels {
+    fn from(table: LabelTable) -> Labels {
+        let all = Labels { table, restoring: SharedMap::default() };
+        let restoring = all.streams_with(RESTORING_LABEL).map(|(stream, _)| (stream, ())).collect();
+        Labels { restoring, ..all }
+    }
+}
+
+impl From<Labels> for LabelTable {
+    fn from(labels: Labels) -> LabelTable {
+        labels.table
+    }
+}
 
 impl LabelChange {
     /// Returns the labels after this change.
@@ -83,22 +105,36 @@ impl LabelChange {
 
 impl Labels {
     pub(super) fn of(&self, labelled: Labelled) -> Option<&BTreeMap<String, String>> {
-        self.0.get(&labelled).map(Arc::as_ref)
+        self.table.get(&labelled).map(Arc::as_ref)
     }
 
     /// Returns each stream that has the label `key`, with its value.
     pub(super) fn streams_with(&self, key: &str) -> impl Iterator<Item = (Uuid, &String)> {
-        self.0.iter().filter_map(move |(labelled, labels)| match labelled {
+        self.table.iter().filter_map(move |(labelled, labels)| match labelled {
             Labelled::Stream(stream) => Some((*stream, labels.get(key)?)),
             Labelled::Node(_) => None,
         })
     }
 
+    /// Returns each stream that has [`RESTORING_LABEL`], with its value.
+    pub(super) fn restoring(&self) -> impl Iterator<Item = (Uuid, &String)> {
+        self.restoring.keys().filter_map(|stream| {
+            Some((*stream, self.of(Labelled::Stream(*stream))?.get(RESTORING_LABEL)?))
+        })
+    }
+
     pub(super) fn set(&mut self, labelled: Labelled, labels: BTreeMap<String, String>) {
+        if let Labelled::Stream(stream) = labelled {
+            if labels.contains_key(RESTORING_LABEL) {
+                self.restoring.insert(stream, ());
+            } else {
+                self.restoring.remove(&stream);
+            }
+        }
         if labels.is_empty() {
-            self.0.remove(&labelled)
+            self.table.remove(&labelled)
         } else {
-            self.0.insert(labelled, Arc::new(labels))
+            self.table.insert(labelled, Arc::new(labels))
         };
     }
 }

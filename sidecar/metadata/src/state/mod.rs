@@ -15,6 +15,9 @@ mod configuration;
 #[cfg(test)]
 mod configuration_tests;
 mod copies;
+mod defaults;
+#[cfg(test)]
+mod defaults_tests;
 mod directories;
 mod directory_history;
 #[cfg(test)]
@@ -53,9 +56,9 @@ pub use apply::{
     UserCommand, VOTERS_MAX,
 };
 pub use codec::{
-    CONFIGURATION_LAYOUT, DIRECTORIES_LAYOUT, DecodeError, LABELS_LAYOUT, NEWEST_LAYOUT,
-    QUEUES_LAYOUT, REPLICATION_LAYOUT, SAFEGUARDS_LAYOUT, STATE_VERSION, TRANSACTIONS_LAYOUT,
-    USERS_LAYOUT, decode, encode,
+    CONFIGURATION_LAYOUT, DEFAULTS_LAYOUT, DIRECTORIES_LAYOUT, DecodeError, LABELS_LAYOUT,
+    NEWEST_LAYOUT, QUEUES_LAYOUT, REPLICATION_LAYOUT, SAFEGUARDS_LAYOUT, STATE_VERSION,
+    TRANSACTIONS_LAYOUT, USERS_LAYOUT, decode, encode,
 };
 pub use command::{
     Adopted, AlterStream, Command, CreateStream, ElectOwner, GrowStream, Moved, Proposal,
@@ -66,6 +69,7 @@ pub use compaction::CompactionConfig;
 pub use configuration::Configuration;
 pub use configuration::StreamChange;
 pub use copies::{CopiesTold, FailedCopies, FailedCopy, Kept, KeptBecause, ReplicaFault};
+pub use defaults::{AUTOMATIC_POLICY_LABEL, REPLICAS_TARGET_LABEL, StreamDefaults};
 // Exported for the simulator, which runs the real state machine.
 #[doc(hidden)]
 pub use directories::DirectoryCommand;

@@ -110,7 +110,10 @@ pub enum Refusal {
         partitions_max: u32,
     },
     /// Too few nodes are up for the change.
-    #[error("{needed} live nodes are needed and {live} are available")]
+    #[error(
+        "{needed} live nodes are needed and {live} are available; start more nodes, or ask for \
+         fewer with --replicas"
+    )]
     TooFewNodes {
         /// The number of nodes required.
         needed: u32,

@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::placement::{Location, count_hosts};
+use super::placement::Location;
 use super::shared_map::SharedMap;
 use super::{
     Duty, Epoch, KAFKA_GROUPS_STREAM, Node, NodeId, Partition, PartitionId, ReplicaSet, Stream,
@@ -155,13 +155,21 @@ impl View {
             .max(least.into())
     }
 
+    /// Returns the replicas and the ack quorum of a stream's partitions. A stream that stores
+    /// groups may have more than it declares.
+    #[must_use]
+    pub fn replicas_and_quorum(&self, stream: &Stream) -> (u8, u8) {
+        let replicas =
+            if self.is_reconciled() { self.replicas_of(stream) } else { stream.replicas };
+        (replicas, stream.ack_quorum_for(replicas).min(replicas))
+    }
+
     fn replicas_of(&self, stream: &Stream) -> u8 {
         if stream.stores_groups() { self.group_replicas(stream.replicas) } else { stream.replicas }
     }
 
     pub(super) fn group_replicas(&self, declared: u8) -> u8 {
-        let hosts =
-            count_hosts(self.lasting_nodes().map(|it| self.location(it.id)), GROUP_REPLICAS);
+        let hosts = self.lasting_hosts(GROUP_REPLICAS);
         if hosts == GROUP_REPLICAS { declared.max(GROUP_REPLICAS) } else { declared }
     }
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::id::{Epoch, NodeId, OperationId, PartitionId};
-use super::{CreateStream, QueueConfig, SAFEGUARDS_LAYOUT, TRANSACTIONS_LAYOUT};
+use super::{CreateStream, DEFAULTS_LAYOUT, QueueConfig, SAFEGUARDS_LAYOUT, TRANSACTIONS_LAYOUT};
 
 /// Every voter must read layout 9.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,6 +43,8 @@ pub enum SafeguardChange {
     },
     /// Creates the stream of the transaction coordinators, unless it exists (layout 10).
     CreateCoordinators,
+    /// Only puts layout 11 in force.
+    BeginDefaults,
 }
 
 impl SafeguardChange {
@@ -50,6 +52,7 @@ impl SafeguardChange {
     pub fn layout(&self) -> u8 {
         match self {
             SafeguardChange::CreateCoordinators => TRANSACTIONS_LAYOUT,
+            SafeguardChange::BeginDefaults => DEFAULTS_LAYOUT,
             _ => SAFEGUARDS_LAYOUT,
         }
     }

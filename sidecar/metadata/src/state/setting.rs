@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use super::REPLICAS_MAX;
+use super::defaults::{StreamDefaults, parse_policy};
 use super::name::{check_node_name, parse_duration, shorten};
 use super::refusal::Refusal;
 
@@ -28,6 +30,8 @@ pub(super) const RETURN_AFTER: Duration = Duration::from_secs(60);
 pub(super) const REPLICAS_REPLACE: &str = "replicas.replace";
 /// The default of [`REPLICAS_REPLACE`].
 pub(super) const REPLACE_AFTER: Duration = Duration::from_mins(15);
+/// The value of a retention limit that deletes nothing.
+const UNLIMITED: &str = "unlimited";
 /// The minimum of both delays.
 const DELAY_MIN: Duration = Duration::from_secs(1);
 
@@ -66,6 +70,38 @@ pub const SETTINGS: &[Setting] = &[
         },
     },
     Setting {
+        key: StreamDefaults::POLICY,
+        help: "the policy of a new stream that names none; `self-elect` is `serve-settled` until \
+               the stream has three replicas",
+        default: "self-elect",
+        rule: "fail-closed, serve-settled or self-elect",
+        is_allowed: |value| parse_policy(value).is_some(),
+    },
+    Setting {
+        key: StreamDefaults::REPLICAS,
+        help: "a new stream that names no count has a replica on each host, up to this many",
+        default: "3",
+        rule: "a whole number from 1 to 16",
+        is_allowed: |value| value.parse().is_ok_and(|count| (1..=REPLICAS_MAX).contains(&count)),
+    },
+    Setting {
+        key: StreamDefaults::RETENTION_BYTES,
+        help: "how much each partition of a new log keeps, unless the log names a size or is \
+               compacted",
+        default: UNLIMITED,
+        rule: "a size from 1 byte, or unlimited",
+        is_allowed: |value| value == UNLIMITED || value.parse::<u64>().is_ok_and(|bytes| bytes > 0),
+    },
+    Setting {
+        key: StreamDefaults::RETENTION_TIME,
+        help: "how long a new log keeps its records, unless it names a time or is compacted",
+        default: UNLIMITED,
+        rule: "a time from 1s, or unlimited",
+        is_allowed: |value| {
+            value == UNLIMITED || parse_duration(value).is_some_and(|time| time >= DELAY_MIN)
+        },
+    },
+    Setting {
         key: "node.replicas",
         help: "the most replicas that new streams may leave on one node; no limit by default",
         default: "no limit",
@@ -99,6 +135,14 @@ pub const SETTINGS: &[Setting] = &[
         },
     },
 ];
+
+impl Setting {
+    /// Returns whether `key` is a setting for new streams, which needs metadata layout 11.
+    #[must_use]
+    pub fn is_stream_default(key: &str) -> bool {
+        key.starts_with("default.") && find(key).is_some()
+    }
+}
 
 /// Checks one setting.
 pub(crate) fn check_setting(key: &str, value: &str) -> Result<(), Refusal> {

@@ -31,9 +31,10 @@ pub enum StreamKind {
 pub enum Policy {
     /// The owner stops when its lease expires.
     FailClosed,
-    /// The owner continues to serve. This is the default.
+    /// The owner continues to serve. This is the default with one or two replicas.
     ServeSettled,
-    /// The owner continues to serve, and a successor may elect itself if the owner fails.
+    /// The owner continues to serve, and a successor may elect itself if the owner fails. This is
+    /// the default with three or more replicas.
     SelfElect,
 }
 

@@ -10,8 +10,9 @@ use uuid::Uuid;
 
 use super::apply::Recovery;
 use super::codec::{
-    self, CONFIGURATION_LAYOUT, DIRECTORIES_LAYOUT, DecodeError, LABELS_LAYOUT, QUEUES_LAYOUT,
-    REPLICATION_LAYOUT, SAFEGUARDS_LAYOUT, STATE_VERSION, TRANSACTIONS_LAYOUT, USERS_LAYOUT,
+    self, CONFIGURATION_LAYOUT, DEFAULTS_LAYOUT, DIRECTORIES_LAYOUT, DecodeError, LABELS_LAYOUT,
+    QUEUES_LAYOUT, REPLICATION_LAYOUT, SAFEGUARDS_LAYOUT, STATE_VERSION, TRANSACTIONS_LAYOUT,
+    USERS_LAYOUT,
 };
 use super::copies::ReplicaFault;
 use super::directories::Directories;
@@ -180,6 +181,7 @@ impl View {
     #[doc(hidden)]
     pub fn layout(&self) -> u8 {
         match (self.labels.is_some(), self.directories.is_empty()) {
+            _ if self.log_layout == Some(DEFAULTS_LAYOUT) => DEFAULTS_LAYOUT,
             _ if self.versions.is_some() => TRANSACTIONS_LAYOUT,
             _ if self.safeguards.is_some() => SAFEGUARDS_LAYOUT,
             _ if self.is_reconciled() => REPLICATION_LAYOUT,
@@ -215,7 +217,7 @@ impl View {
     /// [`DecodeError`] if the bytes are not a view in a supported version.
     pub fn decode(bytes: &[u8]) -> Result<View, DecodeError> {
         let mut view: View = match bytes.split_first() {
-            Some((&TRANSACTIONS_LAYOUT, rest)) => {
+            Some((&layout @ (TRANSACTIONS_LAYOUT | DEFAULTS_LAYOUT), rest)) => {
                 let (
                     view,
                     (directories, labels, queues, users),
@@ -231,6 +233,7 @@ impl View {
                     declarations: Some(declarations),
                     safeguards: Some(safeguards),
                     versions: Some(versions),
+                    log_layout: (layout > TRANSACTIONS_LAYOUT).then_some(layout),
                     ..view
                 }
             }

@@ -7,7 +7,7 @@ use crate::state::id::StorageId;
 use crate::state::name;
 use crate::state::outcome::Done;
 use crate::state::refusal::Refusal;
-use crate::state::setting::{REPLICAS_REPLACE, check_setting};
+use crate::state::setting::{REPLICAS_REPLACE, Setting, check_setting};
 use crate::state::view::{ConfigEntry, View};
 
 impl View {
@@ -34,7 +34,9 @@ impl View {
         expected: Option<u64>,
     ) -> Result<Done, Refusal> {
         check_setting(key, value)?;
-        if key == REPLICAS_REPLACE && !self.is_reconciled() {
+        if (key == REPLICAS_REPLACE && !self.is_reconciled())
+            || (Setting::is_stream_default(key) && !self.has_defaults())
+        {
             // Earlier releases do not know the key, and store this refusal.
             return Err(Refusal::BadConfig { key: key.to_owned(), value: name::shorten(value) });
         }

@@ -12,7 +12,7 @@ use crate::state::outcome::{Done, Outcome};
 use crate::state::refusal::Refusal;
 use crate::state::stream::Reason;
 use crate::state::view::View;
-use crate::state::{AlterStream, ReplicationChange};
+use crate::state::{AlterStream, REPLICAS_TARGET_LABEL, ReplicationChange};
 
 impl View {
     pub(super) fn apply_configuration(&mut self, configuration: &Configuration) -> Outcome {
@@ -81,7 +81,10 @@ impl View {
         if change != ReplicationChange::default() {
             self.declare(alter.stream, change)?;
         }
-        Ok((name, self.alter_with_groups(alter)?))
+        if change.replicas.is_some() {
+            self.stop_fitting(alter.stream, REPLICAS_TARGET_LABEL);
+        }
+        Ok((name, self.alter_for_operator(alter)?))
     }
 
     /// The ack quorum is part of a replica set. Each partition therefore starts a term that seals

@@ -17,11 +17,11 @@ impl View {
     pub(super) fn run_directory(&mut self, command: &DirectoryCommand) -> Result<Done, Refusal> {
         match command {
             DirectoryCommand::Register(register, history) => {
-                self.register_start(register, history, None)
+                self.change_node(|view| view.register_start(register, history, None))
             }
             DirectoryCommand::RegisterOnHost(register, history, host) => {
                 self.begin_reconciling();
-                self.register_start(register, history, Some(host))
+                self.change_node(|view| view.register_start(register, history, Some(host)))
             }
             DirectoryCommand::Reconcile(changes) => Ok(self.reconcile(changes)),
             DirectoryCommand::SetLabels(change) => self.set_labels(change),

@@ -29,6 +29,9 @@ impl View {
             self.change_compaction(stream, CompactionConfig::of_labels(&labels))?;
         }
         self.labels.get_or_insert_default().set(labelled, labels);
+        if let Labelled::Stream(stream) = labelled {
+            self.fit_stream(stream);
+        }
         Ok(Done::Nothing)
     }
 
@@ -43,7 +46,7 @@ impl View {
     /// The restore of release 0.3.0 expects neither, and its label has only one word.
     #[doc(hidden)]
     pub fn closed_for_restore(&self) -> impl Iterator<Item = Uuid> + '_ {
-        let marks = self.labels.iter().flat_map(|labels| labels.streams_with(RESTORING_LABEL));
+        let marks = self.labels.iter().flat_map(|labels| labels.restoring());
         marks.filter(|(_, mark)| mark.contains(' ')).map(|(stream, _)| stream)
     }
 

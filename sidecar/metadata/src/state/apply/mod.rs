@@ -6,6 +6,7 @@ mod cluster;
 mod configuration;
 mod directories;
 mod elections;
+mod fitting;
 mod labels;
 mod nodes;
 mod queues;
@@ -138,14 +139,16 @@ impl View {
         match command {
             Command::Noop | Command::RecordVoterChange { .. } => Ok(Done::Nothing),
             Command::FormCluster { cluster, voters } => self.form_cluster(*cluster, voters),
-            Command::RegisterNode(register) => self.register_node(register),
+            Command::RegisterNode(register) => {
+                self.change_node(|view| view.register_node(register))
+            }
             Command::NodeGone { node, incarnation } => self.node_gone(*node, *incarnation),
             Command::CreateStream(create) => self.create_stream(create),
             Command::CreateUnserved(create) => {
                 streams::check_shape(create)?;
                 Err(Refusal::ReplicasNotServed { replicas: create.replicas })
             }
-            Command::AlterStream(alter) => self.alter_with_groups(alter),
+            Command::AlterStream(alter) => self.alter_for_operator(alter),
             Command::GrowStream(grow) => self.grow_stream(grow),
             Command::DeleteStream { stream, expected_version } => {
                 self.delete_stream(*stream, *expected_version)
@@ -170,7 +173,7 @@ impl View {
                 self.accept_loss(*partition, *expected_epoch, *replica)
             }
             Command::SetDuty { node, duty, expected_version } => {
-                self.set_duty(*node, *duty, *expected_version)
+                self.change_node(|view| view.set_duty(*node, *duty, *expected_version))
             }
             Command::SetConfig { key, value, expected_version } => {
                 self.set_config(key, value, *expected_version)

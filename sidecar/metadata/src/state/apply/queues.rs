@@ -22,12 +22,6 @@ impl View {
         self.recorded(creation.operation, &encoded, |view| (view.create(&creation.stream), None))
     }
 
-    /// Returns the outcome that a creation would have now, without applying it.
-    #[doc(hidden)]
-    pub fn dry_run_creation(&self, stream: &NewStream) -> Outcome {
-        self.clone().create(stream).map_or_else(Outcome::Refused, Outcome::Done)
-    }
-
     fn create(&mut self, stream: &NewStream) -> Result<Done, Refusal> {
         let stream = match stream {
             NewStream::Queue(create, config) => self.create_queue(create, config)?,

@@ -229,7 +229,14 @@ impl View {
             });
         }
         // Dropping a failed member takes away no successor.
-        if policy == Policy::SelfElect && !allows_self_elect(copies, ack_quorum) && !is_repair {
+        let is_automatic = || {
+            self.stream(partition_id.stream).is_some_and(|stream| self.has_automatic_policy(stream))
+        };
+        if policy == Policy::SelfElect
+            && !allows_self_elect(copies, ack_quorum)
+            && !is_repair
+            && !is_automatic()
+        {
             return Err(Refusal::SelfElectNotAllowed { replicas: copies, ack_quorum });
         }
         let mut set = Vec::with_capacity(replicas.len());

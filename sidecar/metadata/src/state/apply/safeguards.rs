@@ -43,6 +43,10 @@ impl View {
         self.safeguards.get_or_insert_default();
         match command.change {
             SafeguardChange::Begin => return Outcome::Done(Done::Nothing),
+            SafeguardChange::BeginDefaults => {
+                self.begin_defaults();
+                return Outcome::Done(Done::Nothing);
+            }
             SafeguardChange::CreateCoordinators => _ = self.begin_versions(),
             _ => {}
         }
@@ -52,7 +56,7 @@ impl View {
 
     fn safeguard(&mut self, change: &SafeguardChange) -> Result<Done, Refusal> {
         match *change {
-            SafeguardChange::Begin => Ok(Done::Nothing),
+            SafeguardChange::Begin | SafeguardChange::BeginDefaults => Ok(Done::Nothing),
             SafeguardChange::RecordBackup { began_ms } => {
                 self.safeguards.get_or_insert_default().last_backup_ms = Some(began_ms);
                 Ok(Done::Nothing)

@@ -146,10 +146,7 @@ impl View {
     }
 
     pub(super) fn check_hosts(&self, replicas: u8) -> Result<(), Refusal> {
-        let hosts = placement::count_hosts(
-            self.lasting_nodes().map(|node| self.location(node.id)),
-            replicas,
-        );
+        let hosts = self.lasting_hosts(replicas);
         if hosts < replicas { Err(Refusal::TooFewHosts { replicas, hosts }) } else { Ok(()) }
     }
 
@@ -249,6 +246,19 @@ impl View {
         let last = *last;
         let kept = self.deleted.iter().filter(|(_, index)| **index > last);
         self.deleted = kept.map(|(uuid, index)| (*uuid, *index)).collect();
+    }
+}
+
+impl Policy {
+    /// Returns the policy of a stream that names none: `self-elect` if the replicas can elect an
+    /// owner without any one of them, and otherwise `serve-settled`.
+    #[must_use]
+    pub fn default_for(replicas: u8, ack_quorum: u8) -> Policy {
+        if allows_self_elect(replicas, ack_quorum) {
+            Policy::SelfElect
+        } else {
+            Policy::ServeSettled
+        }
     }
 }
 

@@ -1,11 +1,14 @@
 //! The commands of metadata layout 10.
 
-use crate::state::placement::count_hosts;
+use uuid::Uuid;
+
+use super::fitting::coordinators_minimum;
 use crate::state::replication::{GROUP_REPLICAS, majority_of};
 use crate::state::transactions::NodeVersions;
 use crate::state::{
-    CreateStream, Done, Duty, Node, NodeId, Policy, Refusal, StreamKind, StreamRole,
-    StreamSettings, TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM, View,
+    AUTOMATIC_POLICY_LABEL, CreateStream, Done, Duty, Labelled, Node, NodeId, Policy,
+    REPLICAS_TARGET_LABEL, Refusal, StreamKind, StreamRole, StreamSettings, TRANSACTION_PARTITIONS,
+    TRANSACTIONS_STREAM, View,
 };
 use crate::wire::version::VERSION_17;
 
@@ -36,8 +39,7 @@ impl View {
         if let Some(old) = self.nodes().filter(is_member).find(is_old) {
             return Err(Refusal::NodeTooOld { name: old.name.clone() });
         }
-        let hosts = self.lasting_nodes().map(|node| self.location(node.id));
-        let replicas = count_hosts(hosts, GROUP_REPLICAS).max(1);
+        let replicas = self.lasting_hosts(GROUP_REPLICAS).max(1);
         let create = CreateStream {
             name: TRANSACTIONS_STREAM.to_owned(),
             kind: StreamKind::Log,
@@ -45,16 +47,23 @@ impl View {
             replicas,
             ack_quorum: majority_of(replicas),
             // Records follow their own stream's policy, so the coordinators must stop last.
-            policy: if replicas == GROUP_REPLICAS {
-                Policy::SelfElect
-            } else {
-                Policy::ServeSettled
-            },
+            policy: Policy::default_for(replicas, majority_of(replicas)),
             settings: StreamSettings::default(),
         };
         self.check_create(&create)?;
         let partitions = self.first_terms(&create)?;
         let stream = self.insert_stream(&create, partitions, StreamRole::Groups);
+        if self.has_defaults() {
+            self.let_coordinators_follow_hosts(stream, replicas);
+        }
         Ok(Done::StreamCreated { stream })
+    }
+
+    pub(super) fn let_coordinators_follow_hosts(&mut self, stream: Uuid, replicas: u8) {
+        let mut labels = self.labels(Labelled::Stream(stream)).cloned().unwrap_or_default();
+        labels.insert(REPLICAS_TARGET_LABEL.to_owned(), GROUP_REPLICAS.to_string());
+        labels.insert(AUTOMATIC_POLICY_LABEL.to_owned(), String::new());
+        self.labels.get_or_insert_default().set(Labelled::Stream(stream), labels);
+        self.set_min_replicas(stream, coordinators_minimum(replicas));
     }
 }

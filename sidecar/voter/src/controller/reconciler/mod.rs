@@ -86,10 +86,13 @@ impl Reconciler {
         }
         let delay = replace_delay(view);
         let outage_of = |id: &NodeId| conditions.outages.get(id).copied().unwrap_or_default();
-        // A node that is gone only for want of a leader gets time to register with this one.
+        // A node that is gone only for want of a leader gets time to register with this one. Such
+        // a node still reports to every voter, so one that does not gets hardly any time.
         let overdue = self.gone_since.iter().filter(|(id, (_, since))| {
             let gone_for = now.since(*since);
-            gone_for >= delay || (gone_for >= rules.begin && outage_of(id).down_for >= delay)
+            let outage = outage_of(id);
+            let grace = if outage.is_unheard { rules.retry } else { rules.begin };
+            gone_for >= delay || (gone_for >= grace && outage.down_for >= delay)
         });
         let is_common =
             || outage(view, &|it| it.gone || outage_of(&it.id).keeps_crashing()).is_some();

@@ -21,6 +21,8 @@ const CALM_AFTER_MIN: Duration = Duration::from_mins(1);
 pub(crate) struct Outage {
     /// The time out of service.
     pub(crate) down_for: Duration,
+    /// Whether no process of the node reports to this voter now.
+    pub(crate) is_unheard: bool,
     /// The crashes since the last graceful stop.
     pub(crate) crashes: u32,
     /// The time from the first of those crashes to the last.

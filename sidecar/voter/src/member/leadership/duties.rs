@@ -9,8 +9,9 @@ use openraft::ServerState;
 use openraft::error::{InitializeError, RaftError};
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::state::{
-    ADMISSION, AnyProposal, CANARY_INTERVAL, Command, DirectoryCommand, MANUAL, OperationId,
-    Proposal, REPLICATION_LAYOUT, SAFEGUARDS_LAYOUT, SafeguardChange, SafeguardCommand, StorageId,
+    ADMISSION, AnyProposal, CANARY_INTERVAL, Command, DEFAULTS_LAYOUT, DirectoryCommand, MANUAL,
+    OperationId, Proposal, REPLICATION_LAYOUT, SAFEGUARDS_LAYOUT, SafeguardChange,
+    SafeguardCommand, StorageId,
 };
 use palisade_sidecar_metadata::status::Answer;
 use tokio::time::{Instant, sleep};
@@ -26,6 +27,10 @@ const RATE_WINDOW: Duration = Duration::from_secs(2);
 fn layout_upgrade(voter: &VoterContext) -> Option<AnyProposal> {
     let in_force = voter.node.view().layout();
     match voter.layout_read_by_all() {
+        DEFAULTS_LAYOUT.. if in_force < DEFAULTS_LAYOUT => {
+            let operation = OperationId(uuid::Uuid::nil());
+            Some(SafeguardCommand { operation, change: SafeguardChange::BeginDefaults }.into())
+        }
         SAFEGUARDS_LAYOUT.. if in_force < SAFEGUARDS_LAYOUT => {
             let operation = OperationId(uuid::Uuid::nil());
             Some(SafeguardCommand { operation, change: SafeguardChange::Begin }.into())

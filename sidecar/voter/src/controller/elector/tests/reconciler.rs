@@ -1,8 +1,10 @@
 //! Tests the reconciler and the rules of metadata layout 8, with nodes that do all they are asked.
 
 use palisade_sidecar_metadata::state::{
-    Configuration, CopiesTold, Creation, DirectoryCommand, DirectoryHistory, KAFKA_GROUPS_STREAM,
-    NewStream, Refusal, ReplicationChange, StreamChange,
+    AUTOMATIC_POLICY_LABEL, Configuration, CopiesTold, Creation, DirectoryCommand,
+    DirectoryHistory, KAFKA_GROUPS_STREAM, LabelChange, LabelTarget, NewStream,
+    REPLICAS_TARGET_LABEL, Refusal, ReplicationChange, SafeguardChange, SafeguardCommand,
+    StreamChange,
 };
 
 use palisade_sidecar_metadata::wire::session::health::DiskUsage;
@@ -93,6 +95,20 @@ impl Cluster {
         self.configure(StreamChange::Declare { alter, replication })
     }
 
+    /// Lets the stream `s` follow the hosts, as if it had named no count and no policy.
+    fn leave_to_defaults(&mut self) {
+        let operation = OperationId(Uuid::nil());
+        let begin = SafeguardCommand { operation, change: SafeguardChange::BeginDefaults };
+        self.command(DirectoryCommand::Safeguard(begin)).unwrap();
+        let changes = vec![
+            (REPLICAS_TARGET_LABEL.to_owned(), Some("3".to_owned())),
+            (AUTOMATIC_POLICY_LABEL.to_owned(), Some(String::new())),
+        ];
+        let target = LabelTarget::Stream("s".to_owned());
+        let change = LabelChange { target, replaces_all: false, changes };
+        self.command(DirectoryCommand::SetLabels(change)).unwrap();
+    }
+
     fn empty(&mut self, node: u32) {
         self.apply(Command::SetDuty {
             node: NodeId(node),
@@ -161,6 +177,45 @@ fn stream_gets_its_declared_replicas_and_a_majority_stays_one() {
         assert!(
             sets.iter().all(|it| (it.0.len(), it.1) == (replicas.into(), ack_quorum)),
             "{sets:?}"
+        );
+    }
+}
+
+#[test]
+fn partitions_follow_the_hosts_and_elect_themselves_on_three() {
+    let mut cluster = Cluster::located("a b");
+    cluster.create(3, 1).unwrap();
+    let settled = |cluster: &mut Cluster| {
+        cluster.settle();
+        (cluster.sets(), cluster.partition(0).descriptor.policy)
+    };
+
+    cluster.leave_to_defaults();
+    assert_eq!(settled(&mut cluster), (vec![(vec![1, 2], 2)], Policy::ServeSettled));
+    cluster.start(3, "c");
+    assert_eq!(settled(&mut cluster), (vec![(vec![1, 2, 3], 2)], Policy::SelfElect));
+    cluster.empty(1);
+    assert_eq!(settled(&mut cluster), (vec![(vec![2, 3], 2)], Policy::ServeSettled));
+}
+
+#[test]
+fn new_leader_waits_for_a_long_gone_node_only_if_it_reports() {
+    for is_unheard in [true, false] {
+        let mut cluster = Cluster::located("a b c d");
+        cluster.create(4, 3).unwrap();
+        let mut outage = crate::member::Outage::default();
+        outage.down_for = Duration::from_hours(1);
+        outage.is_unheard = is_unheard;
+        cluster.conditions.outages.insert(NodeId(1), outage);
+
+        cluster.kill(1);
+        (0..6).for_each(|_| cluster.step());
+
+        let has_left =
+            |partition: &Partition| partition.target().iter().all(|(node, _)| node.0 != 1);
+        assert_eq!(
+            cluster.view.partitions().all(|(.., partition)| has_left(partition)),
+            is_unheard
         );
     }
 }
@@ -512,10 +567,14 @@ proptest! {
     #[test]
     fn any_history_ends_in_the_declared_replicas_on_distinct_hosts(
         events in prop::collection::vec((0u8..7, 1u32..=5, 1u8..=4, 0u8..3, 0u8..5), 1..25),
+        has_defaults: bool,
     ) {
         let host = |node: u32| ["a", "a", "b", "c", "d"][node as usize - 1];
         let mut cluster = Cluster::located("a a b c d");
         cluster.create(3, 2).unwrap();
+        if has_defaults {
+            cluster.leave_to_defaults();
+        }
 
         for (event, node, replicas, min, steps) in events {
             match event {
