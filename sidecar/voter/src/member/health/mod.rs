@@ -107,7 +107,11 @@ impl VoterContext {
         let fresh_for = self.report_fresh_for();
         let mut health = ClusterHealth::new(Arc::clone(&view));
         self.health_reports.sample_outages(&view);
-        health.note_outages(self.health_reports.outages());
+        let mut outages = self.health_reports.outages();
+        for (node, outage) in &mut outages {
+            outage.is_unheard = !reports.get(node).is_some_and(|last| last.is_current(fresh_for));
+        }
+        health.note_outages(outages);
         // A leader declares silent nodes gone. Without a leader, only this voter's own contacts
         // count.
         let is_led = self.leader().is_some();
