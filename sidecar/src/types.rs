@@ -11,9 +11,10 @@
 
 #[doc(inline)]
 pub use palisade_sidecar_metadata::state::{
-    CompactionConfig, Duty, FailedCopies, FailedCopy, GROUPS_SUFFIX, KAFKA_GROUPS_STREAM, Kept,
-    KeptBecause, LABEL_BYTES_MAX, Location, OperationId, Policy, Progress, QueueConfig, Reason,
-    Refusal, ReplicaFault, Stage, StreamKind, TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM,
+    AUTOMATIC_POLICY_LABEL, CompactionConfig, Duty, FailedCopies, FailedCopy, GROUPS_SUFFIX,
+    KAFKA_GROUPS_STREAM, Kept, KeptBecause, LABEL_BYTES_MAX, Location, OperationId, Policy,
+    Progress, QueueConfig, REPLICAS_TARGET_LABEL, Reason, Refusal, ReplicaFault, Stage,
+    StreamDefaults, StreamKind, TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM,
 };
 #[doc(inline)]
 pub use palisade_sidecar_metadata::status::node::{

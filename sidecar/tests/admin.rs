@@ -187,16 +187,17 @@ async fn bad_requests_get_typed_refusals_and_change_nothing() {
         (CreateStreamRequest { name: "a/b".into(), ..request("") }, "bad_name"),
         (CreateStreamRequest { name: "x".repeat(300), ..request("") }, "bad_name"),
         (CreateStreamRequest { name: "日本".into(), ..request("") }, "bad_name"),
+        (request("__transactions"), "bad_name"),
         (CreateStreamRequest { partitions: 0, ..request("s") }, "bad_partition_count"),
         (CreateStreamRequest { partitions: 1_000_000, ..request("s") }, "bad_partition_count"),
         (
-            CreateStreamRequest { kind: StreamKind::Queue, retention_ms: 1, ..request("s") },
+            CreateStreamRequest { kind: StreamKind::Queue, retention_ms: Some(1), ..request("s") },
             "bad_queue",
         ),
         (CreateStreamRequest { replicas: 3, ..request("s") }, "too_few_nodes"),
         (CreateStreamRequest { ack_quorum: Some(2), ..request("s") }, "bad_ack_quorum"),
         (
-            CreateStreamRequest { policy: Policy::SelfElect, ..request("s") },
+            CreateStreamRequest { policy: Some(Policy::SelfElect), ..request("s") },
             "self_elect_not_allowed",
         ),
     ];

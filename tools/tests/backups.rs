@@ -81,7 +81,7 @@ fn backup_saves_what_it_can_and_fits_one_host() {
     let scratch = scratch();
     let archive = scratch.path().display();
     run(&cluster, "stream create orders --replicas 3 --policy self-elect", "");
-    run(&cluster, "stream create scratch", "");
+    run(&cluster, "stream create scratch --replicas 1", "");
     run(&cluster, "produce orders", "a\n");
     cluster.kill(&owner(&cluster, "v1", "scratch"));
     run(&cluster, "produce orders", "b\n");
@@ -112,7 +112,7 @@ fn restored_metadata_deletes_nothing_and_adopts_a_newer_stream() {
     let mut cluster = Cluster::formed(1, 3);
     let scratch = scratch();
     let snapshot = scratch.path().join("snapshot").display().to_string();
-    run(&cluster, "stream create limited --retention-ms 7d", "");
+    run(&cluster, "stream create limited --replicas 1 --retention-ms 7d", "");
     run(&cluster, &format!("snapshot save {snapshot}"), "");
     run(&cluster, "stream grow limited --partitions 2", "");
     run(&cluster, "produce limited --partition 1", "c\n");

@@ -109,7 +109,7 @@ fn lines(count: u32) -> Vec<u8> {
 #[test]
 fn records_pass_through_a_cluster_exactly_once() {
     let mut cluster = Cluster::start();
-    cluster.run_until_done(&["stream", "create", "orders", "--partitions", "2"]);
+    cluster.run_until_done(&["stream", "create", "orders", "--partitions", "2", "--replicas", "1"]);
 
     let many = lines(3_000);
     let few = lines(200);
@@ -141,7 +141,7 @@ fn records_pass_through_a_cluster_exactly_once() {
 /// A record that does not fit the current batch goes into a batch of its own. A record that fits no
 /// batch ends the command, after the earlier records are appended.
 fn long_records_between_short_ones(cluster: &Cluster) {
-    cluster.run_until_done(&["stream", "create", "long"]);
+    cluster.run_until_done(&["stream", "create", "long", "--replicas", "1"]);
     let produce = |input: &[u8]| cluster.run(&["produce", "long"], input);
     let mut input = lines(10_000);
     input.extend(vec![b'x'; 4_000_000]);
@@ -159,7 +159,7 @@ fn long_records_between_short_ones(cluster: &Cluster) {
 }
 
 fn follow_a_stream_that_grows(cluster: &Cluster) {
-    cluster.run_until_done(&["stream", "create", "grown"]);
+    cluster.run_until_done(&["stream", "create", "grown", "--replicas", "1"]);
     let mut following = cluster.command(&["consume", "grown", "--follow"]).spawn().unwrap();
     let output = BufReader::new(following.stdout.take().unwrap());
 

@@ -1,5 +1,7 @@
 //! A cluster of real processes repairs itself under load, and its status says what it survives.
 
+mod defaults;
+
 use std::os::unix::fs::symlink;
 
 use palisade_test_host::mounted::{EXT4, FileSystem, Mounted};
@@ -40,7 +42,7 @@ fn declared_replicas_are_built_on_distinct_hosts_and_rebuilt_after_a_loss() {
     start(&mut cluster);
     assert_eq!(cluster.palisade(&["n1"], &["node", "show", "n4"]).json["host"], "c");
     run(&cluster, "node drain n4");
-    run(&cluster, "stream create s");
+    run(&cluster, "stream create s --replicas 1");
     let load = Load::start(&cluster, "s", 1);
     load.wait_for_progress(&cluster);
 
@@ -122,7 +124,9 @@ fn owner_with_a_full_disk_gives_way_and_later_catches_up() {
 #[test]
 fn status_names_a_stream_only_under_its_own_state() {
     let mut cluster = Cluster::formed(1, 2);
-    ["stream create lost", "stream create fine"].iter().for_each(|it| run(&cluster, it));
+    ["stream create lost --replicas 1", "stream create fine --replicas 1"]
+        .iter()
+        .for_each(|it| run(&cluster, it));
 
     cluster.kill(&owner(&cluster, "v1", "lost"));
 

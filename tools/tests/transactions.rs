@@ -162,7 +162,7 @@ fn transaction_whose_end_was_lost_is_aborted_by_the_operator() {
 #[test]
 fn id_of_an_unfinished_transaction_is_refused_with_the_partition_that_is_down() {
     let mut cluster = Cluster::formed(1, 3);
-    run(&cluster, "stream create s", "");
+    run(&cluster, "stream create s --replicas 1", "");
     run(&cluster, "stream create other --replicas 3", "");
     let producer =
         OpenProducer::start(&cluster, "--transaction job --transaction-timeout 1h", "x\n");

@@ -303,7 +303,7 @@ fn voters_are_upgraded_one_after_the_other() {
         group.until_held(&[1, 2, 3], 3);
         group.until("it has caught up", || group.has(number, &value));
     }
-    group.until("all read the newer layout", || has_metric(&group, 1, "layout_read_by_all 10"));
+    group.until("all read the newer layout", || has_metric(&group, 1, "layout_read_by_all 11"));
     group.until("the build is known", || {
         let version = group.status(1)["voters"][2]["version"].to_string();
         version.contains(concat!(env!("CARGO_PKG_VERSION"), "+"))

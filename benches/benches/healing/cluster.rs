@@ -66,7 +66,7 @@ impl Cluster {
         let stream = CreateStreamRequest {
             name: STREAM.to_owned(),
             replicas: 3,
-            policy: Policy::SelfElect,
+            policy: Some(Policy::SelfElect),
             ..stream
         };
         let answer = cluster.admin.create_stream(&stream, TIMEOUT).await?;

@@ -32,7 +32,7 @@ pub(crate) async fn measure(table: &mut RatioTable) -> anyhow::Result<()> {
     let stream = CreateStreamRequest {
         partitions: PARTITIONS,
         segment_bytes: 16 << 20,
-        retention_bytes: 32 << 20,
+        retention_bytes: Some(32 << 20),
         ..Default::default()
     };
     let cluster = Cluster::start(scratch.path(), 3, stream).await?;

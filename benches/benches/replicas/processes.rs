@@ -78,7 +78,7 @@ impl Processes {
             partitions,
             replicas: 3,
             ack_quorum: Some(2),
-            policy,
+            policy: Some(policy),
             segment_bytes: 64 << 10,
             ..CreateStreamRequest::default()
         };

@@ -33,6 +33,9 @@ pub struct Catalog {
     /// The voter's time, in milliseconds since 1970. Release 0.3.0 does not report it.
     #[serde(default)]
     pub time_ms: Option<u64>,
+    /// The nodes that may get new replicas, but do not report to this voter.
+    #[serde(default)]
+    pub silent_nodes: Vec<String>,
 }
 
 /// A stream with all of its settings.
@@ -61,9 +64,14 @@ impl CatalogEntry {
 }
 
 impl Catalog {
-    pub(super) fn of(view: &View, has_majority: bool, free_bytes: Option<u64>) -> Catalog {
+    pub(super) fn of(
+        view: &View,
+        has_majority: bool,
+        free_bytes: Option<u64>,
+        silent_nodes: Vec<String>,
+    ) -> Catalog {
         let entry = |stream: &Stream| CatalogEntry {
-            stream: stream.into(),
+            stream: StreamEntry::of(view, stream),
             stores_groups: StreamRole::of(stream.uuid.as_u128()) == StreamRole::Groups,
             min_replicas: view.min_replicas(stream.uuid),
             labels: view.labels(Labelled::Stream(stream.uuid)).cloned().unwrap_or_default(),
@@ -76,6 +84,7 @@ impl Catalog {
             has_majority,
             streams,
             free_bytes,
+            silent_nodes,
             time_ms: Some(HostClock.wall().0 / 1000),
         }
     }

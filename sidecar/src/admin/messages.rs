@@ -1,12 +1,14 @@
 //! The JSON bodies of the admin API. Scripts rely on the keys, so keys may be added but never
 //! renamed.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use palisade_sidecar_metadata::state::{
-    CANARY_INTERVAL, Command, CompactionConfig, CreateStream, Done, Duty, Election, FailedCopies,
-    Kept, Node, Operation, OperationId, Outcome, Partition, PartitionId, Policy, Progress, Refusal,
-    SETTINGS, Setting, Stream, StreamKind, StreamSettings, View,
+    AUTOMATIC_POLICY_LABEL, CANARY_INTERVAL, Command, CompactionConfig, CreateStream, Done, Duty,
+    Election, FailedCopies, KAFKA_GROUPS_STREAM, Kept, Node, Operation, OperationId, Outcome,
+    Partition, PartitionId, Policy, Progress, REPLICAS_TARGET_LABEL, Refusal, SETTINGS, Setting,
+    Stream, StreamKind, StreamSettings, View,
 };
 use palisade_sidecar_metadata::status::{
     Answer, Load, Majority, Membership, PolicyShape, QuorumStatus, VoterStatus,
@@ -117,7 +119,9 @@ pub(super) fn stream_of(done: &Done) -> Option<Uuid> {
     }
 }
 
-/// The body of `POST /v1/streams`. Omitted fields have the defaults shown.
+/// The body of `POST /v1/streams`. Omitted fields have the defaults shown. The cluster's settings
+/// can change those of the replicas, the policy and the retention
+/// ([`StreamDefaults`](crate::types::StreamDefaults)).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct CreateStreamRequest {
@@ -127,18 +131,24 @@ pub struct CreateStreamRequest {
     pub kind: StreamKind,
     /// The number of partitions. Default: 1.
     pub partitions: u32,
-    /// The number of replicas of each partition. Default: 1.
+    /// The number of replicas of each partition. 0, the default, selects one on each host, up to
+    /// three, and adds more as hosts join.
+    #[serde(skip_serializing_if = "is_unnamed")]
     pub replicas: u8,
     /// How many replicas must have an append before it is acknowledged. Default: a majority.
     pub ack_quorum: Option<u8>,
-    /// The behaviour while the metadata majority is lost. Default: `serve-settled`.
-    pub policy: Policy,
+    /// The behaviour while the metadata majority is lost. Default: `self-elect` whenever the
+    /// stream has enough replicas for it, and otherwise `serve-settled`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub policy: Option<Policy>,
     /// The maximum segment size. 0 selects the engine's default.
     pub segment_bytes: u64,
-    /// The bytes retained per partition. 0 means no limit.
-    pub retention_bytes: u64,
-    /// How long records are retained. 0 means no limit.
-    pub retention_ms: u64,
+    /// The bytes retained per partition. 0 means no limit. Default: no limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retention_bytes: Option<u64>,
+    /// How long records are retained. 0 means no limit. Default: no limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retention_ms: Option<u64>,
     /// Validates the change without applying it.
     pub dry_run: bool,
     /// The idempotency key. Reuse the id of an earlier attempt to get that attempt's outcome.
@@ -151,20 +161,60 @@ impl Default for CreateStreamRequest {
             name: String::new(),
             kind: StreamKind::Log,
             partitions: 1,
-            replicas: 1,
+            replicas: 0,
             ack_quorum: None,
-            policy: Policy::ServeSettled,
+            policy: None,
             segment_bytes: 0,
-            retention_bytes: 0,
-            retention_ms: 0,
+            retention_bytes: None,
+            retention_ms: None,
             dry_run: false,
             operation_id: None,
         }
     }
 }
 
+fn is_unnamed(replicas: &u8) -> bool {
+    *replicas == 0
+}
+
 impl CreateStreamRequest {
-    /// Returns the metadata command for this request.
+    /// Fills in what the request leaves to the cluster. Returns the labels that make the stream
+    /// follow the hosts from then on.
+    pub(crate) fn fill_in(
+        &mut self,
+        view: &View,
+        is_compacted: bool,
+    ) -> Vec<(String, Option<String>)> {
+        let defaults = view.stream_defaults();
+        let mut labels = Vec::new();
+        if is_unnamed(&self.replicas) {
+            let target = defaults.replicas_target;
+            self.replicas = view.lasting_hosts(target).max(1);
+            labels.push((REPLICAS_TARGET_LABEL.to_owned(), Some(target.to_string())));
+        }
+        match (self.policy, defaults.policy) {
+            (Some(_), _) => {}
+            (None, Policy::SelfElect) => {
+                self.policy = Some(Policy::default_for(self.replicas, self.quorum()));
+                labels.push((AUTOMATIC_POLICY_LABEL.to_owned(), Some(String::new())));
+            }
+            (None, policy) => self.policy = Some(policy),
+        }
+        // A limit would delete unfinished jobs, the last record of a key, or live groups.
+        if self.kind == StreamKind::Log && !is_compacted && self.name != KAFKA_GROUPS_STREAM {
+            self.retention_bytes.get_or_insert(defaults.retention_bytes);
+            self.retention_ms.get_or_insert(defaults.retention_ms);
+        }
+        labels
+    }
+
+    /// With an ack quorum of one in three, a seal needs all replicas (`PROTOCOL.md` 7), so a failed
+    /// owner could not be replaced. The default is therefore a majority.
+    fn quorum(&self) -> u8 {
+        self.ack_quorum.unwrap_or(self.replicas / 2 + 1)
+    }
+
+    /// Returns the metadata command for a request that names its replicas.
     #[must_use]
     #[doc(hidden)]
     pub fn command(&self) -> Command {
@@ -173,14 +223,14 @@ impl CreateStreamRequest {
             kind: self.kind,
             partitions: self.partitions,
             replicas: self.replicas,
-            // With an ack quorum of one in three, a seal needs all replicas (`PROTOCOL.md` 7), so a
-            // failed owner could not be replaced.
-            ack_quorum: self.ack_quorum.unwrap_or(self.replicas / 2 + 1),
-            policy: self.policy,
+            ack_quorum: self.quorum(),
+            policy: self
+                .policy
+                .unwrap_or_else(|| Policy::default_for(self.replicas, self.quorum())),
             settings: StreamSettings {
                 segment_bytes: self.segment_bytes,
-                retention_bytes: self.retention_bytes,
-                retention_ms: self.retention_ms,
+                retention_bytes: self.retention_bytes.unwrap_or(0),
+                retention_ms: self.retention_ms.unwrap_or(0),
             },
         })
     }
@@ -317,6 +367,22 @@ impl NodeEntry {
         view.nodes().map(|node| NodeEntry::of(view, node)).collect()
     }
 
+    /// Counts the hosts of `nodes`. `hosts` is the answer of
+    /// [`AdminClient::hosts`](super::AdminClient::hosts). A node that is on none of them counts as a
+    /// host of its own.
+    pub fn count_hosts<'a>(
+        nodes: impl IntoIterator<Item = &'a NodeEntry>,
+        hosts: &BTreeMap<String, Vec<String>>,
+    ) -> usize {
+        let mut names: BTreeSet<_> = nodes.into_iter().map(|node| node.name.as_str()).collect();
+        let mut named_hosts = 0;
+        for on_host in hosts.values() {
+            let found = on_host.iter().filter(|name| names.remove(name.as_str())).count();
+            named_hosts += usize::from(found > 0);
+        }
+        named_hosts + names.len()
+    }
+
     fn of(view: &View, node: &Node) -> NodeEntry {
         NodeEntry {
             id: node.id.0,
@@ -363,15 +429,16 @@ pub struct StreamEntry {
     pub version: u64,
 }
 
-impl From<&Stream> for StreamEntry {
-    fn from(stream: &Stream) -> StreamEntry {
+impl StreamEntry {
+    pub(super) fn of(view: &View, stream: &Stream) -> StreamEntry {
+        let (replicas, ack_quorum) = view.replicas_and_quorum(stream);
         StreamEntry {
             name: stream.name.clone(),
             uuid: stream.uuid,
             kind: stream.kind,
             partitions: stream.partitions.len(),
-            replicas: stream.replicas,
-            ack_quorum: stream.ack_quorum,
+            replicas,
+            ack_quorum,
             policy: stream.policy,
             segment_bytes: stream.settings.segment_bytes,
             retention_bytes: stream.settings_in_force().retention_bytes,
@@ -506,7 +573,7 @@ impl ConfigEntry {
     #[must_use]
     #[doc(hidden)]
     pub fn all(view: &View, canary: Duration) -> Vec<ConfigEntry> {
-        let set: std::collections::BTreeMap<_, _> = view.config().collect();
+        let set: BTreeMap<_, _> = view.config().collect();
         let entry = |setting: &Setting| {
             let found = set.get(setting.key);
             ConfigEntry {

@@ -89,7 +89,9 @@ pub(super) async fn list_hosts(State(source): State<Source>) -> Response {
 }
 
 pub(super) async fn list_streams(State(source): State<Source>) -> Response {
-    listed(&source, |view| view.streams().map(StreamEntry::from).collect::<Vec<_>>())
+    listed(&source, |view| {
+        view.streams().map(|stream| StreamEntry::of(view, stream)).collect::<Vec<_>>()
+    })
 }
 
 pub(super) async fn list_config(State(source): State<Source>) -> Response {
@@ -182,11 +184,18 @@ pub(super) async fn list_elections(State(source): State<Source>) -> Response {
 
 pub(super) async fn catalog(State(source): State<Source>) -> Response {
     let Some(view) = source.view() else { return no_metadata() };
-    let free_bytes = source.role().map(|role| role.health()).and_then(|health| {
+    let health = source.role().map(MetadataRole::health);
+    let free_bytes = health.as_ref().and_then(|health| {
         let nodes = view.nodes().filter(|node| node.duty != Duty::Retired);
         nodes.map(|node| Some(health.report(node.id)?.disk_usage.as_ref()?.room_bytes)).sum()
     });
-    Json(super::Catalog::of(&view, source.status().majority.held, free_bytes)).into_response()
+    let silent = view.nodes().filter(|node| {
+        let is_unheard = health.as_ref().is_some_and(|health| health.report(node.id).is_none());
+        is_unheard && !node.gone && node.duty == Duty::Serving
+    });
+    let silent = silent.map(|node| node.name.clone()).collect();
+    Json(super::Catalog::of(&view, source.status().majority.held, free_bytes, silent))
+        .into_response()
 }
 
 pub(super) async fn stream(State(source): State<Source>, Path(name): Path<String>) -> Response {
@@ -196,8 +205,13 @@ pub(super) async fn stream(State(source): State<Source>, Path(name): Path<String
             let survives = source.role().and_then(|role| role.health().tolerances([stream]).pop());
             let min_replicas = view.min_replicas(stream.uuid);
             let compaction = view.compaction(stream.uuid);
-            Json(StreamHealth { entry: stream.into(), min_replicas, compaction, survives })
-                .into_response()
+            Json(StreamHealth {
+                entry: StreamEntry::of(&view, stream),
+                min_replicas,
+                compaction,
+                survives,
+            })
+            .into_response()
         }
         None => {
             let message = Refusal::StreamNotFound {

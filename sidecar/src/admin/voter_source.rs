@@ -8,8 +8,8 @@ use palisade_engine::io::clock::Clock;
 use palisade_sidecar_metadata::host::clock::HostClock;
 use palisade_sidecar_metadata::security::Access;
 use palisade_sidecar_metadata::state::{
-    Command, Creation, Done, NodeId, OperationId, Outcome, Refusal, SafeguardCommand, StreamKind,
-    UserCommand, View,
+    Command, DEFAULTS_LAYOUT, Done, NodeId, OperationId, Outcome, Refusal, SafeguardCommand,
+    Setting, StreamKind, UserCommand, View,
 };
 use palisade_sidecar_metadata::status::{Answer, Consumers, VoterRequest};
 use palisade_sidecar_voter::member::MetadataRole;
@@ -20,7 +20,7 @@ use super::changes::configure_request::ConfigureRequest;
 use super::changes::queue_request::CreateQueueRequest;
 use super::changes::request::{AdminChange, ChangeRequest};
 use super::changes::safeguard_request::SafeguardRequest;
-use super::messages::{AdminAnswer, NodeEntry, StatusReport, stream_of};
+use super::messages::{AdminAnswer, CreateStreamRequest, NodeEntry, StatusReport, stream_of};
 use super::metrics::MetricsText;
 use super::source::{AdminSource, BoxFuture, Readiness, Ready};
 use super::users::UserRequest;
@@ -183,7 +183,7 @@ impl AdminSource for VoterAdmin {
 
 async fn submit_change(
     role: &MetadataRole,
-    request: ChangeRequest,
+    mut request: ChangeRequest,
     deadline: Duration,
 ) -> AdminAnswer {
     let until = Instant::now() + deadline;
@@ -200,6 +200,22 @@ async fn submit_change(
             *dry_run = is_dry_run;
         }
         return answer;
+    }
+    if let AdminChange::CreateStream(_) = request.change {
+        let mut creation = ConfigureRequest::new(request.change);
+        creation.fill_in(&role.view());
+        if !creation.labels.is_empty() {
+            creation.dry_run = is_dry_run;
+            creation.operation_id = Some(operation);
+            return submit_configuration(role, creation, deadline).await;
+        }
+        request.change = creation.change;
+    }
+    if let AdminChange::SetConfig { key, .. } = &request.change
+        && Setting::is_stream_default(key)
+        && role.view().layout().max(role.layout_read_by_all()) < DEFAULTS_LAYOUT
+    {
+        return refuse(role, &Refusal::VotersTooOld, 0);
     }
     match translate(role, &request.change, operation, until).await {
         ControlFlow::Break(answer) => answer,
@@ -264,7 +280,7 @@ async fn translate(
 
 async fn submit_configuration(
     role: &MetadataRole,
-    request: ConfigureRequest,
+    mut request: ConfigureRequest,
     deadline: Duration,
 ) -> AdminAnswer {
     let until = Instant::now() + deadline;
@@ -273,6 +289,13 @@ async fn submit_configuration(
     if let Some(reason) = role.halted() {
         return refuse(role, &Refusal::KeptOut { why: reason.to_owned() }, RETRY_AFTER_MS);
     }
+    if let AdminChange::CreateStream(stream) = &request.change
+        && let Some(answer) =
+            first_answer(&role.view(), operation, stream).filter(|_| !request.dry_run)
+    {
+        return answer;
+    }
+    request.fill_in(&role.view());
     let command = match translate(role, &request.change, operation, until).await {
         ControlFlow::Continue(command) => command,
         ControlFlow::Break(answer) => return answer,
@@ -294,6 +317,22 @@ async fn submit_configuration(
     }
 }
 
+/// Returns the answer to an earlier attempt of a creation that has succeeded. The state machine
+/// would take the retry for another command if the hosts or the defaults have changed since.
+fn first_answer(
+    view: &View,
+    operation: OperationId,
+    request: &CreateStreamRequest,
+) -> Option<AdminAnswer> {
+    let first = view.operation(operation)?;
+    let Outcome::Done(done) = &first.outcome else { return None };
+    let stream = view.stream(stream_of(done)?)?;
+    let is_repeat = stream.name == request.name
+        && stream.partitions.len() == request.partitions as usize
+        && [0, stream.replicas].contains(&request.replicas);
+    is_repeat.then(|| admitted(first.index, operation, done, false))
+}
+
 /// Waits until this voter has applied an entry. Returns `false` on timeout.
 async fn is_applied(role: &MetadataRole, index: u64, within: Duration) -> bool {
     let mut applied = role.applied();
@@ -311,10 +350,18 @@ async fn submit_queue(
     if let Some(reason) = role.halted() {
         return refuse(role, &Refusal::KeptOut { why: reason.to_owned() }, RETRY_AFTER_MS);
     }
-    match request.new_stream(&role.view()) {
+    let view = role.view();
+    if let Some(answer) = first_answer(&view, operation, &request.stream).filter(|_| !is_dry_run) {
+        return answer;
+    }
+    match request.creation(&view) {
         Err(reason) => refuse(role, &reason, 0),
-        Ok(stream) if is_dry_run => dry_run(role, operation, |view| view.dry_run_creation(&stream)),
-        Ok(stream) => role.propose_creation(Creation { operation, stream }, deadline).await.into(),
+        Ok(change) if is_dry_run => {
+            dry_run(role, operation, |view| view.dry_run_safeguard(&change))
+        }
+        Ok(change) => {
+            role.propose_safeguard(SafeguardCommand { operation, change }, deadline).await.into()
+        }
     }
 }
 

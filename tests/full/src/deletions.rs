@@ -102,7 +102,7 @@ async fn create(cluster: &Cluster) -> anyhow::Result<u128> {
     let stream = CreateStreamRequest {
         name: STREAM.to_owned(),
         replicas: 3,
-        policy: Policy::SelfElect,
+        policy: Some(Policy::SelfElect),
         ..Default::default()
     };
     let change = AdminChange::CreateStream(stream);

@@ -34,7 +34,8 @@ pub(crate) async fn jump_clocks(cluster: &Cluster) -> anyhow::Result<()> {
     const STREAM: &str = "aging";
 
     end_drains(cluster).await?;
-    create(cluster, CreateStreamRequest { retention_ms: 3_600_000, ..stream(STREAM, 3) }).await?;
+    create(cluster, CreateStreamRequest { retention_ms: Some(3_600_000), ..stream(STREAM, 3) })
+        .await?;
     write(cluster, STREAM).await?;
     cluster.set_clocks_ahead(Duration::from_hours(2));
     sleep(TIME_LEARNT_WITHIN).await;
@@ -63,7 +64,7 @@ pub(crate) async fn restore_metadata(cluster: &Cluster) -> anyhow::Result<()> {
     end_drains(cluster).await?;
     // Otherwise the replica would leave its new node again, if that has crashed often.
     change(cluster, replace_after("never")).await?;
-    create(cluster, CreateStreamRequest { retention_bytes: 1, ..stream(LIMITED, 3) }).await?;
+    create(cluster, CreateStreamRequest { retention_bytes: Some(1), ..stream(LIMITED, 3) }).await?;
     create(cluster, stream(MOVED, 1)).await?;
     write(cluster, MOVED).await?;
     let snapshot = until(async || {

@@ -120,9 +120,9 @@ impl Scratch<'_> {
         let request = CreateStreamRequest {
             name: STREAM.to_owned(),
             replicas: 3,
-            policy: Policy::SelfElect,
+            policy: Some(Policy::SelfElect),
             segment_bytes: SEGMENT_BYTES,
-            retention_bytes: self.is_limited.into(),
+            retention_bytes: Some(self.is_limited.into()),
             ..Default::default()
         };
         if let Some(AdminAnswer::Admitted { stream, .. }) =

@@ -4,7 +4,7 @@ use comfy_table::presets::UTF8_FULL_CONDENSED;
 use comfy_table::{ContentArrangement, Table};
 use palisade_cli::{ConfigCommand, ConfigGetArgs, ConfigSetArgs};
 use palisade_process::outcome::Outcome;
-use palisade_process::quantities::parse_duration;
+use palisade_process::quantities::{parse_bytes, parse_duration};
 use palisade_sidecar::admin::{AdminChange, ConfigEntry};
 use palisade_sidecar_metadata::state::SETTINGS;
 
@@ -55,12 +55,16 @@ async fn set(args: &ConfigSetArgs, json: bool) -> anyhow::Result<Outcome> {
     submit_and_print(change, &args.change, json).await
 }
 
-/// Rewrites a duration as whole seconds or milliseconds. The voters accept no other form, and what
-/// they accept must not differ between builds. Other values are passed on for the voters to
-/// validate.
+/// Rewrites a duration as whole seconds or milliseconds, and a size as bytes. The voters accept no
+/// other form, and what they accept must not differ between builds. Other values are passed on for
+/// the voters to validate.
 fn normalised(key: &str, value: &str) -> String {
-    let is_time =
-        SETTINGS.iter().any(|setting| setting.key == key && setting.rule.starts_with("a time"));
+    let takes =
+        |what| SETTINGS.iter().any(|setting| setting.key == key && setting.rule.starts_with(what));
+    if takes("a size") {
+        return parse_bytes(value).map_or_else(|_| value.to_owned(), |bytes| bytes.to_string());
+    }
+    let is_time = takes("a time");
     let is_millis = value.strip_suffix("ms").is_some_and(|number| number.parse::<u64>().is_ok());
     match parse_duration(value).ok().filter(|_| is_time && !is_millis) {
         Some(time) if time.subsec_millis() == 0 => format!("{}s", time.as_secs()),
@@ -74,7 +78,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_times_are_rewritten() {
+    fn only_times_and_sizes_are_rewritten() {
+        assert_eq!(normalised("default.retention.bytes", "2k"), "2048");
         assert_eq!(normalised("owners.return", "1h30m"), "5400s");
         assert_eq!(normalised("canary.interval", "1.5 s"), "1500ms");
         for (key, value) in [

@@ -1,6 +1,7 @@
 //! `palisade stream`: creates, shows, changes and deletes streams.
 
 use std::io::{Write as _, stdout};
+use std::num::NonZeroU8;
 
 use anyhow::Context;
 use comfy_table::Table;
@@ -48,12 +49,12 @@ async fn create(args: &StreamCreateArgs, json: bool) -> anyhow::Result<Outcome> 
         name: args.name.clone(),
         kind: word("kind", &args.kind)?,
         partitions: args.partitions,
-        replicas: args.replicas,
+        replicas: args.replicas.map_or(0, NonZeroU8::get),
         ack_quorum: args.ack_quorum,
-        policy: word("policy", &args.policy)?,
+        policy: args.policy.as_deref().map(|policy| word("policy", policy)).transpose()?,
         segment_bytes: args.segment_bytes.unwrap_or(0),
-        retention_bytes: args.retention_bytes.unwrap_or(0),
-        retention_ms: args.retention_ms.unwrap_or(0),
+        retention_bytes: args.retention_bytes,
+        retention_ms: args.retention_ms,
         ..CreateStreamRequest::default()
     };
     let has_queue_flags = args.visibility.or(args.retry_backoff).is_some()

@@ -1,5 +1,6 @@
 //! The arguments of `palisade stream`.
 
+use std::num::NonZeroU8;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
@@ -54,9 +55,10 @@ pub struct StreamCreateArgs {
     /// The number of partitions, which limits how parallel the stream can be.
     #[arg(long, default_value_t = 1)]
     pub partitions: u32,
-    /// The number of replicas of each partition.
-    #[arg(long, default_value_t = 1)]
-    pub replicas: u8,
+    /// The number of replicas of each partition [default: one on each host, up to the setting
+    /// `default.replicas`, which is 3; more are added as hosts join].
+    #[arg(long)]
+    pub replicas: Option<NonZeroU8>,
     /// How many replicas must sync a batch before it is acknowledged [default: a majority].
     #[arg(long)]
     pub ack_quorum: Option<u8>,
@@ -72,8 +74,11 @@ pub struct StreamCreateArgs {
     ///
     /// `self-elect`: the current owners keep serving, and the replicas elect a successor if an
     /// owner fails.
-    #[arg(long, default_value = "serve-settled")]
-    pub policy: String,
+    ///
+    /// The default is the setting `default.policy`. Unless that was changed, the stream is
+    /// `self-elect` whenever it has three replicas, and otherwise `serve-settled`.
+    #[arg(long)]
+    pub policy: Option<String>,
     /// `log`: every reader reads all records. `queue`: each record goes to one consumer.
     #[arg(long, default_value = "log")]
     pub kind: String,
@@ -90,11 +95,13 @@ pub struct StreamCreateArgs {
     /// For a queue: the stream that receives dead records [default: they stay in the queue].
     #[arg(long, value_name = "STREAM")]
     pub dead_letter: Option<String>,
-    /// How much data each partition keeps, for example `10G` [default: no limit].
+    /// How much data each partition keeps, for example `10G`. 0 means no limit [default: the
+    /// setting `default.retention.bytes`, or no limit].
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
     pub retention_bytes: Option<u64>,
     /// How long to keep a record after it is appended, for example `7d`. A number without a unit is
-    /// in milliseconds [default: no limit].
+    /// in milliseconds. 0 means no limit [default: the setting `default.retention.time`, or no
+    /// limit].
     #[arg(long, value_name = "TIME", value_parser = parse_millis)]
     pub retention_ms: Option<u64>,
     /// The maximum size of a segment file [default: the engine's default].
@@ -128,7 +135,8 @@ pub struct StreamSetArgs {
     /// `self-elect` (see `stream create --help`).
     #[arg(long, group = "settings")]
     pub policy: Option<String>,
-    /// The number of replicas of each partition. They are added or dropped in the background.
+    /// The number of replicas of each partition. They are added or dropped in the background. The
+    /// stream then no longer gains replicas as hosts join.
     #[arg(long, value_name = "N", group = "settings")]
     pub replicas: Option<u8>,
     /// How many replicas must sync a batch before it is acknowledged. By default, a majority stays

@@ -86,9 +86,15 @@ def test_repeating_the_reported_value_keeps_any_quorum(cluster: Cluster, name: s
     assert json.loads(cluster.palisade("stream", "show", name, "--json"))["ack_quorum"] == 1
 
 
-def test_one_lost_broker_stops_no_pair_and_no_new_topic(cluster: Cluster, name: str) -> None:
+def test_both_members_of_a_pair_acknowledge_by_default(cluster: Cluster, name: str) -> None:
+    confluent.create_topic(cluster.bootstrap, name, replication_factor=2)
+
+    assert reported(cluster.bootstrap, name) == "2"
+
+
+def test_one_lost_broker_stops_no_lenient_pair_and_no_new_topic(cluster: Cluster, name: str) -> None:
     bootstrap = cluster.bootstrap
-    confluent.create_topic(bootstrap, name, replication_factor=2)
+    confluent.create_topic(bootstrap, name, replication_factor=2, config={KEY: "1"})
     confluent.produce(bootstrap, name, RECORDS[:5])
     admin = confluent.open_admin(bootstrap)
     listing = admin.list_topics(name, DEADLINE_S)

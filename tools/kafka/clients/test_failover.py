@@ -130,7 +130,8 @@ def test_acknowledged_records_survive_faults_once_and_in_order(
     protocol: str, cluster: Cluster, record_property: Callable[[str, object], None]
 ) -> None:
     bootstrap = cluster.bootstrap
-    confluent.create_topic(bootstrap, TOPIC, 6, replication_factor=3)
+    settled = {"palisade.majority.policy": "serve-settled"}
+    confluent.create_topic(bootstrap, TOPIC, 6, replication_factor=3, config=settled)
     policy = {"palisade.majority.policy": "self-elect"}
     confluent.create_topic(bootstrap, SELF_ELECT_TOPIC, replication_factor=3, config=policy)
 

@@ -43,7 +43,7 @@ def test_groups_go_back_to_the_point_of_the_loss(cluster: Cluster) -> None:
         return [group["lag"] for group in json.loads(cluster.palisade("group", "list", "--json"))]
 
     old, new = [f"old{index}" for index in range(10)], [f"new{index}" for index in range(15)]
-    cluster.palisade("stream", "create", "t")
+    cluster.palisade("stream", "create", "t", "--replicas", "1")
     produce(old)
     running, stopped = join("running"), join("stopped")
     read(running, old)

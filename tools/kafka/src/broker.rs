@@ -40,7 +40,8 @@ pub struct BrokerConfig {
     pub creates_topics: bool,
     /// The partitions of a topic whose creator names no number.
     pub partitions: u32,
-    /// The replicas of such a topic. `None` means three, or one for each broker if there are fewer.
+    /// The replicas of such a topic. `None` means one on each host, up to the cluster's setting
+    /// `default.replicas`, and more as hosts join.
     pub replicas: Option<u8>,
     /// How long the first rebalance of a group waits for more members.
     pub initial_rebalance_delay: Duration,

@@ -14,6 +14,7 @@ use tokio::time::timeout;
 use crate::admin::topic_config::TopicConfig;
 use crate::admin::{CHANGES_AT_ONCE, DEADLINE, VISIBLE_WAIT, configure_all, topics};
 use crate::cluster::Cluster;
+use crate::cluster::topic_defaults::TopicDefaults;
 use crate::groups::Groups;
 use crate::lists::each;
 use crate::wire::{ErrorCode, Failure};
@@ -67,7 +68,7 @@ impl Provisioner {
     ) {
         let mut names = Vec::new();
         while missing.recv_many(&mut names, QUEUED_MAX).await > 0 {
-            let config = TopicConfig::new(cluster.default_replicas().await);
+            let config = TopicConfig::new(TopicDefaults::ask(&cluster).await);
             let requests =
                 each(&names, |name| (&**name, config.creation(name, cluster.config.partitions)));
             let results = configure_all(&cluster, requests, Some(cluster.now() + DEADLINE)).await;

@@ -35,8 +35,8 @@ pub(crate) struct KafkaArgs {
     /// The partitions of a topic whose creator names no number [default: 1].
     #[arg(long, env = "PALISADE_KAFKA_PARTITIONS", value_name = "N")]
     kafka_partitions: Option<NonZeroU32>,
-    /// The replicas of such a topic, and of the groups' coordinators [default: 3, or the number of
-    /// hosts with a broker if that is less].
+    /// The replicas of such a topic, and of the groups' coordinators [default: one on each host, up
+    /// to the cluster's setting `default.replicas`, which is 3; more are added as hosts join].
     #[arg(long, env = "PALISADE_KAFKA_REPLICAS", value_name = "N")]
     kafka_replicas: Option<NonZeroU8>,
     /// How long the first rebalance of a group waits for more members [default: 500].

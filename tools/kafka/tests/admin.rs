@@ -17,6 +17,7 @@ use crate::broker::Broker;
 use crate::client::{Client, batch, creatable};
 
 const TOPIC: i8 = 2;
+const BROKER: i8 = 4;
 
 /// Returns the configs of the topic `t` that were set.
 fn overrides(client: &mut Client) -> BTreeMap<String, String> {
@@ -128,6 +129,34 @@ fn configs_are_stored_changed_and_replaced() {
     assert_eq!(overrides(&mut client), map(&expected));
     client.call(&AlterConfigsRequest { resources, validate_only: false });
     assert_eq!(overrides(&mut client), map(&[("segment.ms", "9")]));
+}
+
+#[test]
+fn retention_of_all_brokers_goes_to_new_topics_that_delete_and_name_none() {
+    let broker = Broker::start(&[]);
+    let mut client = broker.connect();
+    let mut set_for_all = |value| {
+        let mut request = setting(&[("log.retention.ms", value)]);
+        request.resources[0].resource_type = BROKER;
+        request.resources[0].resource_name.clear();
+        client.call(&request).responses[0].error_code
+    };
+
+    assert_eq!(set_for_all("soon"), ErrorCode::INVALID_CONFIG);
+    assert_eq!(set_for_all("86400000"), ErrorCode::NONE);
+
+    client.create("t", 1, &[]);
+    client.create("kept", 1, &[("retention.ms", "-1")]);
+    client.create("compacted", 1, &[("cleanup.policy", "compact")]);
+    let resource = |name: &str| ConfigResource {
+        resource_type: TOPIC,
+        resource_name: name.into(),
+        configuration_keys: Some(vec!["retention.ms".into()]),
+    };
+    let resources = ["t", "kept", "compacted"].map(resource).into();
+    let results = client.call(&DescribeConfigsRequest { resources, ..Default::default() }).results;
+    let limits = results.iter().map(|result| result.configs[0].value.as_deref().unwrap());
+    assert_eq!(Vec::from_iter(limits), ["86400000", "-1", "-1"]);
 }
 
 #[test]

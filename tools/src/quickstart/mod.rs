@@ -120,7 +120,7 @@ async fn run_demo(
     let stream = CreateStreamRequest {
         replicas: REPLICAS,
         ack_quorum: Some(ACK_QUORUM),
-        policy: Policy::SelfElect,
+        policy: Some(Policy::SelfElect),
         ..request(STREAM, PARTITIONS)
     };
     create(cluster, &stream, READY_DEADLINE).await?;
@@ -349,7 +349,12 @@ async fn create(
 }
 
 fn request(name: &str, partitions: u32) -> CreateStreamRequest {
-    CreateStreamRequest { name: name.to_owned(), partitions, ..CreateStreamRequest::default() }
+    CreateStreamRequest {
+        name: name.to_owned(),
+        partitions,
+        replicas: 1,
+        ..CreateStreamRequest::default()
+    }
 }
 
 /// Keeps the cluster up until a signal arrives. Writes to standard error, so that `--json` still

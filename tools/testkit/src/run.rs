@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use palisade_engine::io::as_other_thread;
 use palisade_sidecar::admin::{AdminAnswer, AdminChange, ConfigureRequest, CreateStreamRequest};
-use palisade_sidecar::types::Policy;
+use palisade_sidecar::types::{Policy, StreamDefaults};
 use palisade_sidecar::{NodeConfig, Timings};
 use palisade_workload::target::ADMIN_DEADLINE;
 use palisade_workload::timeline::Timeline;
@@ -110,7 +110,11 @@ impl Run {
     /// Returns whether the stream can both commit and elect an owner without any one node.
     fn survives_a_node(&self) -> bool {
         self.creation().is_none_or(|CreateStreamRequest { replicas, ack_quorum, .. }| {
-            (2..*replicas).contains(&ack_quorum.unwrap_or(replicas / 2 + 1))
+            let replicas = match *replicas {
+                0 => StreamDefaults::default().replicas_target,
+                named => named,
+            };
+            (2..replicas).contains(&ack_quorum.unwrap_or(replicas / 2 + 1))
         })
     }
 
@@ -199,7 +203,9 @@ impl Run {
 
     async fn serve_through_one_fault(&self, cluster: &Cluster) {
         sleep(SETTLING_TIME).await;
-        let elects_itself = self.creation().is_some_and(|it| it.policy == Policy::SelfElect);
+        let elects_itself = self.creation().is_some_and(|creation| {
+            creation.policy.map_or(self.survives_a_node(), |policy| policy == Policy::SelfElect)
+        });
         if elects_itself && self.faults.contains(&Fault::Kill) {
             cluster.maybe_lose_majority().await;
         }

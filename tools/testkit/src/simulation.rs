@@ -69,6 +69,7 @@ impl Simulation {
     /// [`Policy::SelfElect`], it must also be served without the majority.
     pub fn stream(self, name: &str, policy: Policy) -> Simulation {
         let name = name.to_owned();
+        let policy = Some(policy);
         let creation = CreateStreamRequest { name, policy, replicas: 3, ..Default::default() };
         self.stream_with(ConfigureRequest::new(AdminChange::CreateStream(creation)))
     }

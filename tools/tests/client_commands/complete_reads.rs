@@ -146,7 +146,7 @@ fn late_commit_does_not_move_a_group_back() {
 #[test]
 fn consumers_go_back_to_the_point_of_each_loss() {
     let mut cluster = Cluster::formed(1, 2);
-    change(&cluster, "stream create s");
+    change(&cluster, "stream create s --replicas 1");
     run(&cluster, "produce s", "a\n");
     run(&cluster, "consume s --group idle", "");
     run(&cluster, "consume s --group g", "");

@@ -93,7 +93,7 @@ fn producers_find_the_cluster_again_after_every_node_has_moved() {
     let cluster = voter_with_hosts(2);
     let node = Launched::node(&cluster, "n1", &listen_flags(&cluster, "n1"), 1_024);
     until_ready(&cluster, "n1");
-    done(&cluster, "stream create s --deadline 20s", "");
+    done(&cluster, "stream create s --replicas 1 --deadline 20s", "");
     let by_nodes = format!(" --nodes {}", cluster.address("n1"));
     let producers = ["", &by_nodes].map(|flags| Producer::start(&cluster, flags));
     producers.iter().for_each(|producer| producer.send("before"));

@@ -25,7 +25,7 @@ fn added_node_gets_an_even_share_and_no_record_is_lost() {
     cluster.until_held();
     cluster.until_serving();
     json(&cluster, "stream create triple --partitions 4 --replicas 3");
-    json(&cluster, "stream create single --partitions 4");
+    json(&cluster, "stream create single --partitions 4 --replicas 1");
     let lines: String = (0..40).map(|number| format!("{number:02}\n")).collect();
     for stream in ["triple", "single"] {
         done(&cluster, &format!("produce {stream} --batch 5 --deadline 60s"), &lines);

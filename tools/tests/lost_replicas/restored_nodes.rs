@@ -99,7 +99,7 @@ fn with_one_replica(nodes: usize) -> Cluster {
         change(&cluster, &VOTERS, &["node", "drain", &name]);
         cluster.kill(&name);
     }
-    let created = cluster.post("v1", "/v1/streams", &json!({"name": "s", "partitions": 1}));
+    let created = cluster.post("v1", "/v1/streams", &json!({"name": "s", "replicas": 1}));
     assert_eq!(created.json["outcome"], "admitted", "{created:?}");
     append(&cluster, "first");
     cluster

@@ -103,7 +103,7 @@ fn command_of_a_killed_worker_gets_its_whole_record() {
 #[test]
 fn worker_starts_while_a_partition_is_down() {
     let mut cluster = Cluster::formed(1, 2);
-    create(&cluster, "jobs --kind queue --partitions 2");
+    create(&cluster, "jobs --kind queue --partitions 2 --replicas 1");
     ok(&cluster, "produce jobs --partition 0", "0\n");
     ok(&cluster, "produce jobs --partition 1", "1\n");
 

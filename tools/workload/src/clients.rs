@@ -328,13 +328,13 @@ fn lock() -> Duration {
     Duration::from_millis(VISIBILITY_MS)
 }
 
+/// The `self-elect` streams name neither replicas nor policy, so that the defaults are tested.
 fn stream(name: &str, policy: Policy) -> CreateStreamRequest {
-    CreateStreamRequest {
-        name: name.to_owned(),
-        partitions: PARTITIONS,
-        replicas: 3,
-        policy,
-        ..Default::default()
+    let unnamed =
+        CreateStreamRequest { name: name.to_owned(), partitions: PARTITIONS, ..Default::default() };
+    match policy {
+        Policy::SelfElect => unnamed,
+        _ => CreateStreamRequest { replicas: 3, policy: Some(policy), ..unnamed },
     }
 }
 

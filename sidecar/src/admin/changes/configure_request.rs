@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use palisade_sidecar_metadata::state::{
-    Command, CompactionConfig, Configuration, OperationId, Refusal, ReplicationChange, StreamChange,
+    Command, CompactionConfig, Configuration, OperationId, Refusal, ReplicationChange,
+    StreamChange, View,
 };
 use serde::{Deserialize, Serialize};
 
@@ -58,6 +59,15 @@ impl ConfigureRequest {
             labels,
             dry_run: false,
             operation_id: None,
+        }
+    }
+
+    /// Fills in what a creation leaves to the cluster.
+    pub(crate) fn fill_in(&mut self, view: &View) {
+        if let AdminChange::CreateStream(stream) = &mut self.change {
+            let is_compacted = self.compaction.is_some()
+                || self.labels.keys().any(|key| CompactionConfig::is_label(key));
+            self.labels.extend(stream.fill_in(view, is_compacted));
         }
     }
 

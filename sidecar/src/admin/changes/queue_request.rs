@@ -1,7 +1,7 @@
 //! The request that creates a queue.
 
 use palisade_sidecar_metadata::state::{
-    Command, KAFKA_GROUPS_STREAM, NewStream, QueueConfig, Refusal, View,
+    Command, KAFKA_GROUPS_STREAM, QueueConfig, Refusal, SafeguardChange, StreamKind, View,
 };
 use serde::{Deserialize, Serialize};
 
@@ -27,14 +27,18 @@ impl CreateQueueRequest {
         CreateQueueRequest { stream, config }
     }
 
-    pub(crate) fn new_stream(self, view: &View) -> Result<NewStream, Refusal> {
+    pub(crate) fn creation(mut self, view: &View) -> Result<SafeguardChange, Refusal> {
         let names = [Some(self.stream.name.as_str()), self.config.dead_letter.as_deref()];
         if names.contains(&Some(KAFKA_GROUPS_STREAM)) {
             let rule = format!("{KAFKA_GROUPS_STREAM} is reserved for the groups of Kafka clients");
             return Err(Refusal::BadQueue { rule });
         }
+        self.stream.kind = StreamKind::Queue;
+        let labels = self.stream.fill_in(view, false);
         match AdminChange::CreateStream(self.stream).command(view)? {
-            Command::CreateStream(create) => Ok(NewStream::Queue(create, self.config)),
+            Command::CreateStream(create) => {
+                Ok(SafeguardChange::CreateQueue { create, config: self.config, labels })
+            }
             other => unreachable!("a creation was translated to {other:?}"),
         }
     }

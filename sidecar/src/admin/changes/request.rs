@@ -6,7 +6,7 @@
 use palisade_engine::{SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 use palisade_sidecar_metadata::state::{
     AlterStream, Command, Duty, Epoch, GrowStream, KAFKA_GROUPS_STREAM, NodeId, OperationId,
-    PartitionId, Policy, Refusal, Stream, View, name,
+    PartitionId, Policy, Refusal, Stream, TRANSACTIONS_STREAM, View, name,
 };
 use palisade_sidecar_metadata::status::VoterChange;
 use serde::{Deserialize, Serialize};
@@ -149,7 +149,9 @@ impl AdminChange {
             }
             AdminChange::CreateStream(request) => {
                 check_segment_bytes(request.segment_bytes)?;
-                check_retention(&request.name, [request.retention_bytes, request.retention_ms])?;
+                check_not_reserved(&request.name)?;
+                let limits = [request.retention_bytes, request.retention_ms];
+                check_retention(&request.name, limits.map(Option::unwrap_or_default))?;
                 request.command()
             }
             AdminChange::AlterStream {
@@ -255,6 +257,15 @@ fn check_retention(name: &str, limits: [u64; 2]) -> Result<(), Refusal> {
     }
     let rule = format!("{name} stores consumer groups, and takes no retention limit");
     Err(Refusal::BadQueue { rule })
+}
+
+/// The state machine accepts the name, because it creates that stream itself.
+fn check_not_reserved(name: &str) -> Result<(), Refusal> {
+    if name != TRANSACTIONS_STREAM {
+        return Ok(());
+    }
+    let rule = "it is reserved for the coordinators of transactions; choose another".to_owned();
+    Err(Refusal::BadName { name: name.to_owned(), rule })
 }
 
 fn stream<'v>(view: &'v View, name: &str) -> Result<&'v Stream, Refusal> {

@@ -31,7 +31,7 @@ impl LostStream {
         let request = CreateStreamRequest {
             name: STREAM.to_owned(),
             replicas: 3,
-            policy: Policy::SelfElect,
+            policy: Some(Policy::SelfElect),
             ..Default::default()
         };
         let answer = cluster.admin().create_stream(&request, RECOVERY_WAIT).await?;

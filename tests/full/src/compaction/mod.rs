@@ -17,7 +17,7 @@ fn creation() -> AdminChange {
     AdminChange::CreateStream(CreateStreamRequest {
         name: STREAM.to_owned(),
         replicas: 3,
-        policy: Policy::SelfElect,
+        policy: Some(Policy::SelfElect),
         ..Default::default()
     })
 }

@@ -45,7 +45,7 @@ impl Processors {
         let request = CreateStreamRequest {
             name: OUTPUT.stream.to_owned(),
             replicas: 3,
-            policy: Policy::SelfElect,
+            policy: Some(Policy::SelfElect),
             ..Default::default()
         };
         while !self.has_output.get() {

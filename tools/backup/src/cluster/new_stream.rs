@@ -156,7 +156,10 @@ impl<'a> NewStream<'a> {
             replicas,
             ack_quorum: Some(ack_quorum),
             // A successor that elects itself would not know that the stream is closed.
-            policy: if policy == Policy::SelfElect { Policy::ServeSettled } else { policy },
+            policy: Some(if policy == Policy::SelfElect { Policy::ServeSettled } else { policy }),
+            // The cluster's default limits would delete restored records.
+            retention_bytes: Some(0),
+            retention_ms: Some(0),
             ..CreateStreamRequest::default()
         }
     }

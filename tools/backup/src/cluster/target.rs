@@ -1,18 +1,25 @@
 //! Restores streams to a cluster.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use palisade_engine::WallTime;
-use palisade_sidecar::admin::{CatalogEntry, RESTORING_LABEL};
+use palisade_sidecar::admin::{CatalogEntry, NodeEntry, RESTORING_LABEL};
+use palisade_sidecar::types::{AUTOMATIC_POLICY_LABEL, Duty, Policy, REPLICAS_TARGET_LABEL};
+use tokio::time::{Instant, sleep};
 
 use super::new_stream::NewStream;
 use super::{Cluster, dead_letters, replication_of};
+use crate::error::Context;
 use crate::manifest::{Replication, SavedStream};
 use crate::restore::fill::Destination;
 use crate::restore::{Mark, SiteClock};
 use crate::site::{Existing, Target, check_space};
 use crate::{BackupError, LOGS_AT_ONCE, RestoreOptions, Result, run_all};
+
+/// How often a restore asks whether the voters have decided about a silent node.
+const SILENCE_POLL: Duration = Duration::from_millis(250);
 
 impl Target for Cluster {
     fn existing<'a>(
@@ -44,9 +51,10 @@ impl Target for Cluster {
             let is_compacted = |it| super::settings_of(it).is_compacted();
             let in_cluster = logs_and_queues.map(|it| (it.stream.name.clone(), is_compacted(it)));
             let mut notes = dead_letters::arrange(streams, in_cluster.collect(), options)?;
+            let hosts = live_hosts(self).await?;
             let fits = streams.iter_mut().map(|saved| {
                 let entry = entries.get(&saved.name).copied();
-                fit_stream(self, saved, entry, options.replicas)
+                fit_stream(self, saved, entry, options.replicas, hosts)
             });
             notes.extend(run_all(fits.collect(), LOGS_AT_ONCE).await?.into_iter().flatten());
             // A queue gets only its unfinished jobs, whose size is unknown.
@@ -113,17 +121,62 @@ impl Target for Cluster {
     }
 }
 
-/// Gives a stream as many of its replicas as the cluster's placement rule allows, and returns how
-/// it will differ from the original. `entry` is what an earlier attempt has created.
+/// Counts the hosts that can receive a replica now. The voters still place replicas on a silent
+/// node, so this first waits until each is back or has been declared gone.
+async fn live_hosts(cluster: &Cluster) -> Result<u8> {
+    let Cluster { admin, deadline, .. } = cluster;
+    let until = Instant::now() + *deadline;
+    loop {
+        let silent = cluster.catalog().await?.silent_nodes;
+        if silent.is_empty() {
+            let mut nodes = admin.nodes(*deadline).await.cannot("list", "the nodes")?;
+            nodes.retain(|node| !node.gone && node.duty == Duty::Serving);
+            let hosts = admin.hosts(*deadline).await.cannot("list", "the hosts")?;
+            return Ok(NodeEntry::count_hosts(&nodes, &hosts).try_into().unwrap_or(u8::MAX));
+        }
+        if Instant::now() >= until {
+            return Err(BackupError::Refused(format!(
+                "these nodes do not answer, but would get replicas: {}; start them, or run \
+                 `palisade node drain` for each",
+                silent.join(", ")
+            )));
+        }
+        sleep(SILENCE_POLL).await;
+    }
+}
+
+/// Labels a stream so that it gets, as hosts join, what `fitted` lacks of `wanted`.
+fn keep_targets(saved: &mut SavedStream, wanted: Replication, fitted: Replication) {
+    if fitted.replicas < wanted.replicas {
+        saved.labels.insert(REPLICAS_TARGET_LABEL.to_owned(), wanted.replicas.to_string());
+    }
+    if wanted.policy == Policy::SelfElect && fitted.policy != Policy::SelfElect {
+        saved.labels.insert(AUTOMATIC_POLICY_LABEL.to_owned(), String::new());
+    }
+}
+
+/// Gives a stream as many of its replicas as fit onto the live `hosts`, and returns how it will
+/// differ from the original. `entry` is what an earlier attempt has created.
 async fn fit_stream(
     cluster: &Cluster,
     saved: &mut SavedStream,
     entry: Option<&CatalogEntry>,
     replicas: Option<u8>,
+    hosts: u8,
 ) -> Result<Vec<String>> {
     let original = saved.replication;
-    let wanted = saved.replication();
-    let mut fitted = wanted.with_replicas(replicas.unwrap_or(wanted.replicas));
+    let mut wanted = saved.replication();
+    if original.is_none() {
+        // A standalone engine has named no policy.
+        wanted.policy = Policy::SelfElect;
+        saved.labels.insert(AUTOMATIC_POLICY_LABEL.to_owned(), String::new());
+    }
+    if replicas.is_some() {
+        saved.labels.remove(REPLICAS_TARGET_LABEL);
+    }
+    let target = saved.labels.get(REPLICAS_TARGET_LABEL).and_then(|target| target.parse().ok());
+    let count = replicas.unwrap_or(wanted.replicas.max(target.unwrap_or(0)));
+    let mut fitted = wanted.with_replicas(replicas.unwrap_or(count.min(hosts.max(1))));
     match entry.map(replication_of) {
         Some(created) => fitted = wanted.with_replicas(created.replicas),
         None => loop {
@@ -144,14 +197,23 @@ async fn fit_stream(
             }
         },
     }
+    keep_targets(saved, Replication { replicas: count, ..wanted }, fitted);
+    if saved.labels.contains_key(AUTOMATIC_POLICY_LABEL) && fitted.policy != Policy::FailClosed {
+        fitted.policy = Policy::default_for(fitted.replicas, fitted.ack_quorum);
+    }
     saved.replication = Some(fitted);
     let name = &saved.name;
     let mut notes = Vec::new();
     if original != Some(fitted) {
         let Replication { replicas, policy, .. } = fitted;
         let policy = serde_json::json!(policy);
+        let later = if replicas < count {
+            format!(", and grows to {count} as hosts join")
+        } else {
+            String::new()
+        };
         notes.push(format!(
-            "to fit this cluster, {name} has --replicas {replicas} --policy {policy}"
+            "to fit this cluster, {name} has --replicas {replicas} --policy {policy}{later}"
         ));
     }
     if saved.common_settings().is_none() {

@@ -5,16 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use palisade_engine::{BATCH_BYTES_MAX, PartitionSettings, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 use palisade_sidecar::StreamRoute;
 use palisade_sidecar::admin::{AdminChange, ConfigureRequest, CreateStreamRequest, StreamHealth};
-use palisade_sidecar::types::Policy;
+use palisade_sidecar::types::{AUTOMATIC_POLICY_LABEL, Policy, REPLICAS_TARGET_LABEL};
 
 use super::cleanup::{COMPACTION_CONFIGS, Cleanup, POLICY};
 use super::definitions::{DEFINITIONS, Definition, invalid, items};
+use crate::cluster::topic_defaults::TopicDefaults;
 use crate::wire::Failure;
 
 /// Each config that was set is stored as a label with this prefix. If the stream has a setting for
 /// it, that setting has the current value, and the label only tells it from a default.
 const LABEL_PREFIX: &str = "kafka.";
-const MIN_IN_SYNC: &str = "min.insync.replicas";
+pub(crate) const MIN_IN_SYNC: &str = "min.insync.replicas";
+pub(crate) const MAJORITY_POLICY: &str = "palisade.majority.policy";
 
 /// The largest batch. The engine's limit includes its own header.
 pub(crate) const MESSAGE_BYTES_MAX: usize = BATCH_BYTES_MAX - 1024;
@@ -31,7 +33,8 @@ const BOUNDED: [&str; 3] = ["max.message.bytes", MIN_IN_SYNC, "segment.bytes"];
 /// The configs of one topic. As in a stream, 0 means no limit or the default.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TopicConfig {
-    pub(super) policy: Policy,
+    /// `None` follows the replicas.
+    policy: Option<Policy>,
     pub(super) segment_bytes: u64,
     pub(super) retention_bytes: u64,
     pub(super) retention_ms: u64,
@@ -42,19 +45,33 @@ pub(crate) struct TopicConfig {
     /// Whether `palisade stream` has chosen an ack quorum that no `min.insync.replicas` gives.
     has_other_quorum: bool,
     replicas: u8,
+    /// The count to which a new topic grows as hosts join.
+    replicas_target: Option<u8>,
     labels: BTreeMap<String, String>,
 }
 
 impl TopicConfig {
-    /// Returns the defaults of a topic with this many replicas.
-    pub(crate) fn new(replicas: u8) -> TopicConfig {
+    /// Returns the configs of a new topic that names none.
+    pub(crate) fn new(defaults: TopicDefaults) -> TopicConfig {
+        let settings = defaults.settings;
         TopicConfig {
-            policy: Policy::ServeSettled,
+            policy: Some(settings.policy).filter(|policy| *policy != Policy::SelfElect),
+            retention_bytes: settings.retention_bytes,
+            retention_ms: settings.retention_ms,
+            replicas_target: defaults.replicas_target,
+            ..TopicConfig::unset(defaults.replicas)
+        }
+    }
+
+    fn unset(replicas: u8) -> TopicConfig {
+        TopicConfig {
+            policy: None,
+            replicas_target: None,
             segment_bytes: 0,
             retention_bytes: 0,
             retention_ms: 0,
             cleanup: Cleanup::default(),
-            min_in_sync: least_in_sync(replicas),
+            min_in_sync: majority_of(replicas),
             has_minimum: false,
             has_other_quorum: false,
             replicas,
@@ -62,15 +79,21 @@ impl TopicConfig {
         }
     }
 
+    /// Returns what deleting every config leaves. The cluster's settings apply only to new topics,
+    /// so deleting a config never deletes records.
     pub(crate) fn defaults(&self) -> TopicConfig {
-        TopicConfig { has_minimum: self.has_minimum, ..TopicConfig::new(self.replicas) }
+        TopicConfig { has_minimum: self.has_minimum, ..TopicConfig::unset(self.replicas) }
+    }
+
+    pub(crate) fn policy(&self) -> Policy {
+        self.policy.unwrap_or_else(|| Policy::default_for(self.replicas, self.ack_quorum()))
     }
 
     pub(crate) fn ack_quorum(&self) -> u8 {
         self.min_in_sync.max(majority_of(self.replicas))
     }
 
-    /// Both members of a pair acknowledge until one fails, as in Kafka.
+    /// With `min.insync.replicas=1`, both members of a pair acknowledge until one fails, as in Kafka.
     pub(crate) fn min_replicas(&self) -> Option<u8> {
         Some(self.min_in_sync).filter(|min| *min < self.ack_quorum())
     }
@@ -79,7 +102,9 @@ impl TopicConfig {
         let entry = &stream.entry;
 
         let mut config = TopicConfig {
-            policy: entry.policy,
+            policy: Some(entry.policy)
+                .filter(|_| !route.labels.contains_key(AUTOMATIC_POLICY_LABEL)),
+            replicas_target: None,
             cleanup: Cleanup::default(),
             segment_bytes: entry.segment_bytes,
             retention_bytes: entry.retention_bytes,
@@ -153,15 +178,17 @@ impl TopicConfig {
                     number.map_or(0, |it| it.clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX));
             }
             MIN_IN_SYNC => {
-                let asked = number.map_or(1, |it| it.try_into().unwrap_or(u8::MAX));
+                let asked = number.map_or(majority_of(self.replicas), |count| {
+                    count.try_into().unwrap_or(u8::MAX)
+                });
                 if asked > self.replicas {
                     return Err(self.out_of_range(name));
                 }
                 self.min_in_sync = asked.max(least_in_sync(self.replicas));
             }
-            "palisade.majority.policy" => {
+            MAJORITY_POLICY => {
                 let policy = POLICIES.iter().find(|it| Some(it.0) == value);
-                self.policy = policy.map_or(Policy::ServeSettled, |it| it.1);
+                self.policy = policy.map(|(_, policy)| *policy);
             }
             _ if name == POLICY || COMPACTION_CONFIGS.contains(&name) => {
                 self.cleanup.set(name, value);
@@ -232,6 +259,11 @@ impl TopicConfig {
 
     /// Returns the request that creates a topic with these configs.
     pub(crate) fn creation(&self, topic: &str, partitions: u32) -> ConfigureRequest {
+        // The voters know the cluster's limits best, but apply none to a compacted topic.
+        let limit = |name, limit| {
+            (self.cleanup.compacts || !self.cleanup.deletes || self.asked(name).is_some())
+                .then(|| self.in_force(limit))
+        };
         let mut request = ConfigureRequest::new(AdminChange::CreateStream(CreateStreamRequest {
             name: topic.to_owned(),
             partitions,
@@ -239,14 +271,17 @@ impl TopicConfig {
             ack_quorum: Some(self.ack_quorum()),
             policy: self.policy,
             segment_bytes: self.segment_bytes,
-            retention_bytes: self.in_force(self.retention_bytes),
-            retention_ms: self.in_force(self.retention_ms),
+            retention_bytes: limit("retention.bytes", self.retention_bytes),
+            retention_ms: limit("retention.ms", self.retention_ms),
             ..Default::default()
         }));
         request.min_replicas = self.min_replicas();
         request.compaction = self.cleanup.change(|_| true);
         request.labels =
             self.labels.iter().map(|(key, it)| (key.clone(), Some(it.clone()))).collect();
+        if let Some(target) = self.replicas_target {
+            request.labels.insert(REPLICAS_TARGET_LABEL.to_owned(), Some(target.to_string()));
+        }
         request
     }
 
@@ -258,7 +293,7 @@ impl TopicConfig {
         let mut request = ConfigureRequest::new(AdminChange::AlterStream {
             name: topic.to_owned(),
             expected_version: None,
-            policy: names.contains("palisade.majority.policy").then_some(self.policy),
+            policy: names.contains(MAJORITY_POLICY).then_some(self.policy()),
             segment_bytes: names.contains("segment.bytes").then_some(self.segment_bytes),
             retention_bytes: limit("retention.bytes", self.retention_bytes),
             retention_ms: limit("retention.ms", self.retention_ms),
@@ -270,6 +305,9 @@ impl TopicConfig {
         }
         let label = |name: &&str| (format!("{LABEL_PREFIX}{name}"), self.asked(name).cloned());
         request.labels = names.iter().map(label).collect();
+        if names.contains(MAJORITY_POLICY) && self.policy.is_none() {
+            request.labels.insert(AUTOMATIC_POLICY_LABEL.to_owned(), Some(String::new()));
+        }
         request
     }
 
@@ -281,7 +319,7 @@ impl TopicConfig {
             0 => PartitionSettings::default().segment_bytes,
             bytes => bytes,
         };
-        let policy = POLICIES.iter().filter(|it| it.1 == self.policy).map(|it| it.0).collect();
+        let policy = POLICIES.iter().filter(|it| it.1 == self.policy()).map(|it| it.0).collect();
         let defaults = DEFINITIONS.iter().filter_map(|it| Some((it.name, it.default?.to_owned())));
         let mut values: BTreeMap<_, _> = defaults.collect();
         if let Some(both) = self.asked("message.timestamp.difference.max.ms") {
@@ -292,7 +330,7 @@ impl TopicConfig {
         values.extend([
             ("max.message.bytes", batch_bytes_max(self.asked("max.message.bytes")).to_string()),
             (MIN_IN_SYNC, self.min_in_sync.to_string()),
-            ("palisade.majority.policy", policy),
+            (MAJORITY_POLICY, policy),
             ("retention.bytes", limit(self.retention_bytes)),
             ("retention.ms", limit(self.retention_ms)),
             ("segment.bytes", segment_bytes.to_string()),

@@ -3,8 +3,8 @@
 
 pub(crate) mod leader_epoch;
 pub(crate) mod listener;
-mod replication_factor;
 mod successors;
+pub(crate) mod topic_defaults;
 pub(crate) mod topic_key;
 
 use std::net::SocketAddr;
@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use palisade_engine::id::{PartitionIndex, StreamId};
 use palisade_engine::{Engine, Epoch, Freshness, LogBounds, Partition, PartitionId};
-use palisade_sidecar::admin::{AdminAnswer, AdminClient, CreateStreamRequest};
+use palisade_sidecar::admin::AdminClient;
 use palisade_sidecar::client::{DataClient, DataClientConfig};
 use palisade_sidecar::security::{Access, Credentials};
 use palisade_sidecar::types::KAFKA_GROUPS_STREAM;
@@ -165,36 +165,6 @@ impl Cluster {
         let (host, port) = split_address(address)?;
         let rack = Some(node.rack.clone()).filter(|rack| !rack.is_empty());
         Some(Endpoint { node_id: node.id.cast_signed(), host, port: port.into(), rack })
-    }
-
-    /// The replication factor of a topic that names none. Brokers that are down count too, unless
-    /// the voters could not place that many replicas.
-    pub(crate) async fn default_replicas(&self) -> u8 {
-        if let Some(replicas) = self.config.replicas {
-            return replicas.max(1);
-        }
-        let known_nodes = self.table().nodes().count();
-        replication_factor::choose(known_nodes, |replicas| self.can_place(replicas)).await
-    }
-
-    /// Returns whether the voters have enough hosts, or `None` if they do not say. Any other
-    /// problem shows when the topic is created.
-    async fn can_place(&self, replicas: u8) -> Option<bool> {
-        let name = format!("{COORDINATOR_STREAM}.trial");
-        let trial = CreateStreamRequest {
-            name,
-            partitions: 1,
-            replicas,
-            dry_run: true,
-            ..Default::default()
-        };
-        match self.admin.create_stream(&trial, CLIENT_DEADLINE).await {
-            Ok(AdminAnswer::Admitted { .. }) => Some(true),
-            Ok(AdminAnswer::Refused { reason, .. }) if reason.starts_with("too_few_") => {
-                Some(false)
-            }
-            _ => None,
-        }
     }
 
     /// Makes [`leader`](Self::leader) current for these streams, even without a majority.

@@ -21,8 +21,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use palisade_sidecar::admin::{AdminChange, CreateStreamRequest};
-use palisade_sidecar::types::Policy;
+use palisade_sidecar::admin::{AdminChange, ConfigureRequest, CreateStreamRequest};
+use palisade_sidecar::types::{AUTOMATIC_POLICY_LABEL, Policy, REPLICAS_TARGET_LABEL};
 use palisade_sidecar::{KAFKA_COORDINATOR_PARTITIONS, RoutingTable, StreamRoute};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -34,7 +34,8 @@ pub(crate) use self::guard::GroupTopics;
 pub(crate) use self::name::GroupName;
 use self::positions::{Positions, has_storage};
 use self::usage::Retention;
-use crate::admin::{propose, topics};
+use crate::admin::{configure, topics};
+use crate::cluster::topic_defaults::TopicDefaults;
 use crate::cluster::{COORDINATOR_STREAM, Cluster, topic};
 use crate::wire::{ErrorCode, Failure};
 
@@ -123,16 +124,21 @@ impl Groups {
         if self.cluster.table().stream(COORDINATOR_STREAM).is_some() {
             return Ok(());
         }
-        let replicas = self.cluster.default_replicas().await;
-        let request = CreateStreamRequest {
+        let defaults = TopicDefaults::ask(&self.cluster).await;
+        let replicas = defaults.replicas;
+        let mut request = ConfigureRequest::new(AdminChange::CreateStream(CreateStreamRequest {
             name: COORDINATOR_STREAM.to_owned(),
             partitions: KAFKA_COORDINATOR_PARTITIONS,
             replicas,
-            // Commits follow each topic's policy, so the coordinators must be the last to stop.
-            policy: if replicas >= 3 { Policy::SelfElect } else { Policy::ServeSettled },
+            // Commits follow each topic's policy, so the coordinators must be the last to stop,
+            // whatever the cluster's default is.
+            policy: Some(Policy::default_for(replicas, replicas / 2 + 1)),
             ..Default::default()
-        };
-        match propose(&self.cluster, AdminChange::CreateStream(request), false).await {
+        }));
+        let target = defaults.replicas_target.map(|target| target.to_string());
+        request.labels.insert(REPLICAS_TARGET_LABEL.to_owned(), target);
+        request.labels.insert(AUTOMATIC_POLICY_LABEL.to_owned(), Some(String::new()));
+        match configure(&self.cluster, COORDINATOR_STREAM, &request).await {
             Err(failure) if failure.code != ErrorCode::TOPIC_ALREADY_EXISTS => return Err(failure),
             _ => {
                 topics::wait_for_leaders(

@@ -64,7 +64,7 @@ impl Cluster {
             replicas: args.replicas,
             segment_bytes: keep_bytes
                 .map_or(0, |keep| settings_of(args.partitions, keep).segment_bytes),
-            retention_bytes: keep_bytes.map_or(0, |keep| (keep / args.partitions).max(1)),
+            retention_bytes: Some(keep_bytes.map_or(0, |keep| (keep / args.partitions).max(1))),
             ..CreateStreamRequest::default()
         };
         match runtime.block_on(admin.create_stream(&request, TIMEOUT))? {

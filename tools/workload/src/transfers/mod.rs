@@ -72,7 +72,7 @@ impl TransferWorkload {
                     name: name.to_owned(),
                     partitions: if name == TRIMMED.stream { 2 } else { 1 },
                     replicas: 3,
-                    policy: Policy::SelfElect,
+                    policy: Some(Policy::SelfElect),
                     segment_bytes: 64 << 10,
                     ..Default::default()
                 }));

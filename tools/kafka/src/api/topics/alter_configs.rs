@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::admin::configs::alter;
 use crate::admin::definitions::DEFINITIONS;
-use crate::admin::topic_config::TopicConfig;
+use crate::admin::topic_config::{MAJORITY_POLICY, MIN_IN_SYNC, TopicConfig};
 use crate::api::{Call, Handler};
 use crate::lists::each;
 use crate::wire::{ErrorCode, Failure, api, messages};
@@ -68,11 +68,12 @@ impl Handler for AlterConfigsRequest {
                         names.remove(name.as_str());
                     }
                 }
-                let quorum = "min.insync.replicas";
-                // An omission must not weaken the ack quorum that `palisade stream create` has
-                // chosen.
-                if before.asked(quorum).is_none() && config.asked(quorum).is_none() {
-                    names.remove(&quorum);
+                // An omission must not change the ack quorum or the policy that `palisade stream`
+                // or the cluster's settings have chosen.
+                for name in [MIN_IN_SYNC, MAJORITY_POLICY] {
+                    if before.asked(name).is_none() && config.asked(name).is_none() {
+                        names.remove(name);
+                    }
                 }
                 Ok(config.alteration(topic, &names))
             };

@@ -1,7 +1,6 @@
 //! CreateTopics: creates the topics of a request together.
 
 use palisade_sidecar::RoutingTable;
-use tokio::sync::OnceCell;
 
 use super::alter_configs::ConfigValue;
 use super::describe_configs::describe_topic;
@@ -9,6 +8,7 @@ use crate::admin::topic_config::TopicConfig;
 use crate::admin::topics::{bad_assignment, check_name, place, placement, wait_for_leaders};
 use crate::admin::{CHANGES_AT_ONCE, VISIBLE_WAIT, configure_all};
 use crate::api::{Call, Handler};
+use crate::cluster::topic_defaults::TopicDefaults;
 use crate::cluster::{Cluster, millis};
 use crate::lists::{Repeats, each, in_parallel};
 use crate::wire::{ErrorCode, Failure, api, messages};
@@ -77,11 +77,11 @@ impl Handler for CreateTopicsRequest {
         let creation = &Creation {
             cluster,
             repeats: Repeats::among(self.topics.iter().map(|it| it.name.as_str())),
-            default_replicas: OnceCell::new(),
+            defaults: TopicDefaults::ask(cluster).await,
             dry_run: self.validate_only,
         };
         let deadline = (self.timeout_ms > 0).then(|| cluster.now() + millis(self.timeout_ms));
-        let mut plans = in_parallel(&self.topics, 1, |asked| creation.check(asked)).await;
+        let mut plans = each(&self.topics, |asked| creation.check(asked));
         let requests = each(plans.iter().flatten(), |plan| {
             let mut request = plan.config.creation(plan.name, plan.partitions);
             request.dry_run = self.validate_only;
@@ -144,12 +144,12 @@ struct Plan<'a> {
 struct Creation<'a> {
     cluster: &'a Cluster,
     repeats: Repeats<&'a str>,
-    default_replicas: OnceCell<u8>,
+    defaults: TopicDefaults,
     dry_run: bool,
 }
 
 impl<'a> Creation<'a> {
-    async fn check(&self, asked: &'a CreatableTopic) -> Result<Plan<'a>, Failure> {
+    fn check(&self, asked: &'a CreatableTopic) -> Result<Plan<'a>, Failure> {
         let cluster = self.cluster;
         let name = &asked.name;
         self.repeats.check(name)?;
@@ -159,7 +159,7 @@ impl<'a> Creation<'a> {
             Some(_) => ErrorCode::TOPIC_ALREADY_EXISTS.into(),
             None => failure,
         };
-        self.plan(asked).await.map_err(prefer_exists)
+        self.plan(asked).map_err(prefer_exists)
     }
 
     /// Moves a new topic's replicas to the brokers that the request names, and describes the topic.
@@ -184,7 +184,7 @@ impl<'a> Creation<'a> {
         })
     }
 
-    async fn plan(&self, asked: &'a CreatableTopic) -> Result<Plan<'a>, Failure> {
+    fn plan(&self, asked: &'a CreatableTopic) -> Result<Plan<'a>, Failure> {
         let mut assignments: Vec<_> = asked.assignments.iter().collect();
         assignments.sort_by_key(|it| it.partition_index);
         if !assignments.iter().zip(0..).all(|(it, index)| it.partition_index == index) {
@@ -192,15 +192,18 @@ impl<'a> Creation<'a> {
         }
         let placement =
             placement(&self.cluster.table(), assignments.iter().map(|it| &it.broker_ids))?;
-        let (partitions, replicas) = self.size(asked, &placement).await?;
-        let mut config = TopicConfig::new(replicas);
+        let (partitions, replicas) = self.size(asked, &placement)?;
+        let is_unnamed = asked.replication_factor == -1 && placement.is_empty();
+        let defaults =
+            if is_unnamed { self.defaults } else { self.defaults.with_replicas(replicas) };
+        let mut config = TopicConfig::new(defaults);
         asked.configs.iter().try_for_each(|it| config.set(&it.name, it.value.as_deref()))?;
         config.check()?;
         Ok(Plan { name: &asked.name, partitions, replicas, placement, config })
     }
 
     /// Returns the numbers of partitions and of replicas.
-    async fn size(
+    fn size(
         &self,
         asked: &CreatableTopic,
         placement: &[Vec<String>],
@@ -223,9 +226,7 @@ impl<'a> Creation<'a> {
                         partitions.try_into().ok()
                     },
                     if replicas == -1 {
-                        Some(
-                            *self.default_replicas.get_or_init(|| cluster.default_replicas()).await,
-                        )
+                        Some(self.defaults.replicas)
                     } else {
                         replicas.try_into().ok()
                     },

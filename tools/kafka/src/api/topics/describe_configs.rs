@@ -5,16 +5,18 @@ use std::collections::HashSet;
 use palisade_sidecar::security::Action;
 
 use crate::admin::CHANGES_AT_ONCE;
-use crate::admin::configs::{BROKER, TOPIC, load};
+use crate::admin::configs::{BROKER, RETENTION_BYTES, RETENTION_MS, TOPIC, load};
 use crate::admin::definitions::Definition;
 use crate::admin::topic_config::{MESSAGE_BYTES_MAX, TopicConfig};
 use crate::api::{Call, Handler};
 use crate::cluster::Cluster;
+use crate::cluster::topic_defaults::TopicDefaults;
 use crate::lists::{each, in_parallel};
 use crate::wire::{ErrorCode, Failure, api, messages};
 
 /// The sources of values.
 const FROM_TOPIC: i8 = 1;
+const FROM_ALL_BROKERS: i8 = 3;
 const FROM_BROKER: i8 = 4;
 const FROM_DEFAULT: i8 = 5;
 
@@ -135,9 +137,21 @@ pub(super) fn describe_topic(config: &TopicConfig) -> Vec<DescribedConfig> {
 }
 
 async fn describe_broker(cluster: &Cluster, id: &str) -> Result<Vec<DescribedConfig>, Failure> {
+    let defaults = TopicDefaults::ask(cluster).await;
+    let limits = [
+        (RETENTION_BYTES, defaults.settings.retention_bytes),
+        (RETENTION_MS, defaults.settings.retention_ms),
+    ];
+    let for_all_brokers =
+        limits.into_iter().filter(|(_, limit)| *limit > 0).map(|(name, limit)| DescribedConfig {
+            name: name.to_owned(),
+            value: Some(limit.to_string()),
+            config_source: FROM_ALL_BROKERS,
+            ..Default::default()
+        });
     // The empty name stands for the defaults that were set for all brokers.
     if id.is_empty() {
-        return Ok(Vec::new());
+        return Ok(for_all_brokers.collect());
     }
     if id != cluster.id.to_string() {
         return Err(ErrorCode::INVALID_REQUEST.because(format!("this is broker {}", cluster.id)));
@@ -154,7 +168,7 @@ async fn describe_broker(cluster: &Cluster, id: &str) -> Result<Vec<DescribedCon
         ("advertised.listeners", listeners.join(",")),
         ("auto.create.topics.enable", config.creates_topics.to_string()),
         ("broker.id", id.to_owned()),
-        ("default.replication.factor", cluster.default_replicas().await.to_string()),
+        ("default.replication.factor", defaults.replicas.to_string()),
         ("delete.topic.enable", true.to_string()),
         ("group.consumer.session.timeout.ms", config.session_timeout.as_millis().to_string()),
         (
@@ -172,5 +186,5 @@ async fn describe_broker(cluster: &Cluster, id: &str) -> Result<Vec<DescribedCon
         config_source: FROM_BROKER,
         ..Default::default()
     };
-    Ok(values.map(describe).into())
+    Ok(values.map(describe).into_iter().chain(for_all_brokers).collect())
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::alter_configs::{AlterConfigsResponse, altered};
-use crate::admin::configs::{BROKER, alter};
+use crate::admin::configs::{BROKER, RETENTION_BYTES, RETENTION_MS, alter, alter_defaults};
 use crate::admin::definitions::{Definition, invalid, items};
 use crate::admin::topic_config::TopicConfig;
 use crate::api::{Call, Handler};
@@ -58,10 +58,22 @@ impl Handler for IncrementalAlterConfigsRequest {
         for asked in &self.resources {
             let resource = (asked.resource_type, asked.resource_name.as_str());
             // The reassignment tool always deletes its throttles, although a broker has none.
-            if asked.resource_type == BROKER
-                && asked.configs.iter().all(|it| it.config_operation == DELETE)
-            {
+            let is_needless = |change: &ConfigChange| {
+                change.config_operation == DELETE
+                    && ![RETENTION_BYTES, RETENTION_MS].contains(&change.name.as_str())
+            };
+            if asked.resource_type == BROKER && asked.configs.iter().all(is_needless) {
                 responses.push(altered(resource, &Ok(())));
+                continue;
+            }
+            if resource == (BROKER, "") {
+                let changes = asked.configs.iter().filter(|change| !is_needless(change));
+                let configs: Result<Vec<_>, _> = changes.map(new_default).collect();
+                let result = match configs {
+                    Ok(configs) => alter_defaults(call.cluster, &configs, self.validate_only).await,
+                    Err(failure) => Err(failure),
+                };
+                responses.push(altered(resource, &result));
                 continue;
             }
             let edit = |topic: &str, config: &mut TopicConfig| {
@@ -81,6 +93,15 @@ impl Handler for IncrementalAlterConfigsRequest {
             responses.push(altered(resource, &result));
         }
         Ok(AlterConfigsResponse { responses, ..Default::default() })
+    }
+}
+
+/// Returns the name and the new value of a config of all brokers.
+fn new_default(change: &ConfigChange) -> Result<(&str, Option<&str>), Failure> {
+    match change.config_operation {
+        SET => Ok((&change.name, change.value.as_deref())),
+        DELETE => Ok((&change.name, None)),
+        _ => Err(invalid(&change.name, "it can only be set or deleted")),
     }
 }
 

@@ -1,0 +1,97 @@
+//! Streams that name no replicas, policy or retention follow the hosts and the cluster's settings.
+
+use serde_json::{Value, json};
+
+use super::until_replicas;
+use crate::backups::{attempt, run, run_json};
+use crate::harness::Cluster;
+use crate::log_commands::scratch;
+
+/// Returns these keys of a stream's entry in `stream list`.
+fn listed(cluster: &Cluster, name: &str, keys: &[&str]) -> Value {
+    let streams = run_json(cluster, "stream list");
+    let stream = streams.as_array().unwrap().iter().find(|stream| stream["name"] == name).unwrap();
+    keys.iter().map(|key| stream[key].clone()).collect()
+}
+
+fn replication(cluster: &Cluster, name: &str) -> Value {
+    listed(cluster, name, &["replicas", "ack_quorum", "policy"])
+}
+
+#[test]
+fn early_streams_gain_replicas_and_survive_the_loss_of_their_first_node() {
+    let mut cluster = Cluster::new(1, 3);
+    ["v1", "n1"].iter().for_each(|name| cluster.start(name));
+    cluster.until_held();
+    cluster.until_serving();
+    let create = "stream create s --operation-id 11111111-2222-4333-8444-555555555555";
+    run(&cluster, create, "");
+    run(&cluster, "stream create jobs --kind queue", "");
+    run(&cluster, "stream create single --replicas 1", "");
+    run(&cluster, "produce s --transaction app", "early\n");
+
+    ["n2", "n3"].iter().for_each(|name| cluster.start(name));
+    until_replicas(&cluster, &["n1", "n2", "n3"]);
+
+    for name in ["s", "jobs", "__transactions"] {
+        assert_eq!(replication(&cluster, name), json!([3, 2, "self-elect"]), "{name}");
+    }
+    assert_eq!(replication(&cluster, "single"), json!([1, 1, "serve-settled"]));
+    assert_eq!(attempt(&cluster, create, "").0, 0, "a retry gets the first outcome");
+    cluster.kill("n1");
+    assert_eq!(run(&cluster, "consume s", ""), "early\n");
+}
+
+#[test]
+fn settings_apply_to_new_logs_that_name_nothing_else() {
+    let cluster = Cluster::formed(1, 2);
+    let scratch = scratch();
+    let archive = scratch.path().display();
+    run(&cluster, "stream create before", "");
+    run(&cluster, &format!("backup create {archive}"), "");
+
+    for setting in ["replicas 1", "policy fail-closed", "retention.time 1h", "retention.bytes 1k"] {
+        run(&cluster, &format!("config set default.{setting}"), "");
+    }
+    for stream in ["s", "kept --retention-ms 0", "keyed --compact", "jobs --kind queue"] {
+        run(&cluster, &format!("stream create {stream}"), "");
+    }
+    run(&cluster, &format!("restore {archive} --as restored"), "");
+
+    assert_eq!(replication(&cluster, "s"), json!([1, 1, "fail-closed"]));
+    assert_eq!(replication(&cluster, "before"), json!([2, 2, "serve-settled"]));
+    let limits = |name| listed(&cluster, name, &["retention_bytes", "retention_ms"]);
+    assert_eq!([limits("s"), limits("kept")], [json!([1024, 3_600_000]), json!([1024, 0])]);
+    for name in ["before", "keyed", "jobs", "restored"] {
+        assert_eq!(limits(name), json!([0, 0]), "{name}");
+    }
+    assert_eq!(attempt(&cluster, "config set default.replicas 0", "").0, 3);
+    assert_eq!(
+        attempt(&cluster, &format!("restore {archive} --as __transactions --dry-run"), "").0,
+        3
+    );
+}
+
+#[test]
+fn restore_goes_onto_live_nodes_and_regains_the_saved_count() {
+    let mut cluster = Cluster::formed(1, 3);
+    let scratch = scratch();
+    let archive = scratch.path().display();
+    run(&cluster, "stream create old --replicas 3 --policy self-elect", "");
+    run(&cluster, "produce old", "a\n");
+    run(&cluster, &format!("backup create {archive}"), "");
+    ["n2", "n3"].iter().for_each(|name| cluster.kill(name));
+    cluster.until("the voter misses both nodes", || {
+        let status = cluster.status("v1");
+        let is_missed = |node: &&Value| node["silent"] == true || node["gone"] == true;
+        status["nodes"].as_array().unwrap().iter().filter(is_missed).count() == 2
+    });
+
+    run(&cluster, &format!("restore {archive} --as s"), "");
+
+    assert_eq!(run(&cluster, "consume s", ""), "a\n");
+    assert_eq!(replication(&cluster, "s"), json!([1, 1, "serve-settled"]));
+    ["n2", "n3"].iter().for_each(|name| cluster.start(name));
+    until_replicas(&cluster, &["n1", "n2", "n3"]);
+    assert_eq!(replication(&cluster, "s"), json!([3, 2, "self-elect"]));
+}
