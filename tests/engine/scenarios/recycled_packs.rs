@@ -168,21 +168,28 @@ fn pool_is_deleted_without_traffic_when_space_is_short_and_at_a_close() {
 
 #[test]
 fn old_records_leave_recycled_files_within_an_hour() {
-    let world = SimulatedWorld::new(3);
-    let slow = slow();
-    let stream = Stream::with_pool(&world, &slow, 20);
-    world.run(stream.append(1, 1));
-    let dropped: Vec<_> = (0..20).map(|offset| slow.record(7, offset)).collect();
-    let has_dropped = |file: &std::path::PathBuf| {
-        world.read_file(file).windows(12).any(|it| dropped.iter().any(|old| old.starts_with(it)))
-    };
-    assert!(files_with(&world, "bulk").iter().any(has_dropped));
+    // The timing decides whether a bulk file is a recycled pack with those records.
+    for seed in 3..20 {
+        let world = SimulatedWorld::new(seed);
+        let slow = slow();
+        let stream = Stream::with_pool(&world, &slow, 20);
+        world.run(stream.append(1, 1));
+        let dropped: Vec<_> = (0..20).map(|offset| slow.record(7, offset)).collect();
+        let is_dropped = |bytes: &[u8]| dropped.iter().any(|old| old.starts_with(bytes));
+        let has_dropped =
+            |file: &std::path::PathBuf| world.read_file(file).windows(12).any(is_dropped);
+        if !files_with(&world, "bulk").iter().any(has_dropped) {
+            continue;
+        }
 
-    world.runtime().run_for(Duration::from_secs(61 * 60));
+        world.runtime().run_for(Duration::from_secs(61 * 60));
 
-    assert_eq!(world.files().into_iter().find(has_dropped), None);
-    world.crash(Crash::LoseUnsynced);
-    Stream::open(&world, &slow);
+        assert_eq!(world.files().into_iter().find(has_dropped), None, "seed {seed}");
+        world.crash(Crash::LoseUnsynced);
+        Stream::open(&world, &slow);
+        return;
+    }
+    panic!("no seed has recycled a pack with the dropped records");
 }
 
 #[test]

@@ -93,15 +93,19 @@ fn grant_comes_again_after_a_restart(driver: &mut Driver) {
     driver.grant(A, start);
 }
 
-/// B has the batch, but A and C do not have it yet when they promise.
+/// B gets the second batch, but A and C do not have it when they promise. A's promise waits for the
+/// running write of the first batch, and the second write starts only after that one.
 fn own_write_lands_after_a_promise(driver: &mut Driver) {
     driver.isolate(C);
     let slow = Fault::new(DiskOperation::Write, FaultKind::Delay(STEP / 2));
     driver.cluster.storage(A).inject(slow.with_extension("segment").for_ever());
-    let sent = driver.send(A);
+    let running = driver.send(A);
+    driver.pass(STEP / 10);
+    let buffered = driver.send(A);
     driver.pass(STEP / 10);
     driver.seal(&[A, C]);
-    driver.receive(sent);
+    driver.receive(running);
+    driver.receive(buffered);
 }
 
 fn owner_is_behind(driver: &mut Driver) {
