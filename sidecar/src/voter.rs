@@ -2,6 +2,8 @@
 //! them.
 
 use futures_util::future::BoxFuture;
+use palisade_engine::io::UnflushedSyncs;
+use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::host::net::Listener;
 use palisade_sidecar_voter::member::{MetadataRole, StartError, VoterConfig, VoterOptions};
 use palisade_sidecar_voter::session::SessionServer;
@@ -100,6 +102,7 @@ impl Voter {
     }
 
     async fn start_parts(config: VoterConfig, options: VoterOptions) -> Result<Voter, StartError> {
+        check_disk(&config, &options)?;
         raise_open_files();
         let address = config.admin_listen;
         let bound = Listener::bind(address).await;
@@ -177,6 +180,17 @@ fn raise_open_files() {
         && let Err(error) = setrlimit(Resource::Nofile, raised)
     {
         tracing::warn!(%error, ?limit.current, "cannot raise the limit on open files");
+    }
+}
+
+/// Refuses a disk whose syncs do not flush, or warns of it if the caller has accepted that.
+fn check_disk(config: &VoterConfig, options: &VoterOptions) -> Result<(), StartError> {
+    match UnflushedSyncs::check(&config.data_directory, |path| host::files().findings(path)) {
+        Err(unflushed) if options.allows_unflushed_syncs => {
+            tracing::warn!(code = unflushed.finding.code(), "{unflushed}");
+            Ok(())
+        }
+        checked => checked.map_err(StartError::UnflushedSyncs),
     }
 }
 

@@ -255,6 +255,25 @@ fn node_that_keeps_its_records_in_memory_is_a_finding() {
     until_found(&cluster, "directory_in_memory", "node n1");
 }
 
+/// The test cluster's members all accept such a disk.
+#[test]
+fn node_that_has_accepted_unflushed_syncs_is_a_finding() {
+    use palisade_test_host::mounted::{EXT4, FileSystem, Mounted};
+    let kind = FileSystem { options: "nobarrier", bytes: 1 << 30, ..EXT4 };
+    let Some(mounted) = Mounted::make(kind, env!("CARGO_TARGET_TMPDIR")) else { return };
+    let mut cluster = Cluster::new(1, 1);
+    for name in ["v1", "n1"] {
+        std::fs::create_dir(mounted.path().join(name)).unwrap();
+        symlink(mounted.path().join(name), cluster.directory(name)).unwrap();
+    }
+
+    cluster.start_all();
+    cluster.until_held();
+    cluster.until_serving();
+
+    until_found(&cluster, "cache_not_flushed", "node n1");
+}
+
 #[test]
 fn replica_without_its_packs_is_reported_until_the_others_have_repaired_it() {
     let mut cluster = Cluster::formed(1, 3);

@@ -3,6 +3,7 @@
 
 mod hidden;
 mod kept;
+mod unflushed;
 
 use std::fs::File;
 use std::io::{Read, Write};

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use palisade_engine::error::OpenError;
+use palisade_engine::io::UnflushedSyncs;
 use palisade_engine::{EngineConfig, IoChoice, PartitionSettings};
+use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::security::Security;
 use palisade_sidecar_metadata::timings::Timings;
 
@@ -101,10 +103,25 @@ pub struct NodeOptions {
     pub polling_gap: Option<std::time::Duration>,
     /// The machine, if it runs one node for each disk. Two replicas of a partition never share it.
     pub host: Option<String>,
+    /// Whether to start on a disk whose syncs are known not to flush, such as ext4 with
+    /// `nobarrier`. A power cut can then lose acknowledged records.
+    pub allows_unflushed_syncs: bool,
     /// Lets the project's simulation disable a safety rule. It is not part of the API.
     #[cfg(feature = "simulation")]
     #[doc(hidden)]
     pub rules: palisade_engine_format::rules::Rules,
+}
+
+impl NodeOptions {
+    /// Refuses a disk whose syncs do not flush, unless that is allowed. The engine checks this too,
+    /// but opens only after the node has joined the cluster.
+    pub(super) fn check_disk(&self, directory: &Path) -> Result<(), NodeError> {
+        if self.allows_unflushed_syncs {
+            return Ok(());
+        }
+        UnflushedSyncs::check(directory, |path| host::files().findings(path))
+            .map_err(NodeError::UnflushedSyncs)
+    }
 }
 
 /// The reason why a node could not start, is not ready, or has stopped.
@@ -120,6 +137,9 @@ pub enum NodeError {
     /// The directory cannot be used by this node.
     #[error("{0}")]
     Identity(Arc<IdentityError>),
+    /// The disk's syncs are known not to flush.
+    #[error("{0}; or accept that risk with `NodeOptions::allows_unflushed_syncs`")]
+    UnflushedSyncs(UnflushedSyncs),
     /// The engine did not open.
     #[error("{0}")]
     Open(OpenError),

@@ -34,6 +34,7 @@ impl EngineStarter {
         if context.engine().is_some() {
             return Ok(());
         }
+        context.addresses().options().check_disk(&context.config().data_directory)?;
         let identity = context.directory().identity();
         let Some(membership) = identity.membership else {
             let address = context.config().listen;
@@ -52,6 +53,7 @@ impl EngineStarter {
             .shards(config.shards)
             .pin_shards(config.pin_shards)
             .io(config.io)
+            .allow_unflushed_syncs(context.addresses().options().allows_unflushed_syncs)
             .arena_bytes(config.arena_bytes)
             .limits(ShardLimits { scrub_bytes_per_second, ..ShardLimits::default() })
             .settings(config.settings)

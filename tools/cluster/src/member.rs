@@ -79,6 +79,8 @@ impl Member {
         if !voters.is_empty() {
             command.args([flag, &voters.join(",")]);
         }
+        // These clusters hold only disposable data. An older release ignores the variable.
+        command.env("PALISADE_ALLOW_UNFLUSHED_SYNCS", "true");
         command.args(&self.flags).envs(&self.environment).stdin(Stdio::null());
         match &self.log_path {
             Some(path) => {

@@ -34,6 +34,8 @@ impl InProcess {
     ) -> anyhow::Result<InProcess> {
         let members = Members::on_loopback(directory, 1, nodes)?;
         let mut options = VoterOptions::default();
+        // These clusters hold only disposable data.
+        options.allows_unflushed_syncs = true;
         options.security = security_of(&members[0].name);
         let voter = Voter::start_with(members[0].voter_config(Timings::default()), options).await;
         let mut cluster =
@@ -44,6 +46,7 @@ impl InProcess {
             // Several nodes would all choose the same cores.
             config.pin_shards = nodes == 1;
             configure(&mut config);
+            options.allows_unflushed_syncs = true;
             options.security = security_of(&member.name);
             let starting = || format!("starting {}", member.name);
             let node = NodeAgent::start_with(config, options).await.with_context(starting)?;

@@ -65,6 +65,10 @@ pub struct SidecarRunArgs {
     /// The rack, zone or host that this voter runs in: up to 63 letters, digits or `._-`.
     #[arg(long, env = "PALISADE_FAILURE_DOMAIN", value_name = "F")]
     pub failure_domain: Option<String>,
+    /// Use a disk whose syncs are known not to flush, such as ext4 with `nobarrier`. A power cut
+    /// can then lose acknowledged data.
+    #[arg(long, env = "PALISADE_ALLOW_UNFLUSHED_SYNCS")]
+    pub allow_unflushed_syncs: bool,
     /// The preset for timeouts and intervals. Use the same one on all voters and nodes.
     #[arg(long, env = "PALISADE_PROFILE", value_enum)]
     pub profile: Option<Profile>,
@@ -200,6 +204,10 @@ pub struct NodeRunArgs {
     /// The I/O backend [default: auto].
     #[arg(long, env = "PALISADE_IO", value_enum)]
     pub io: Option<Io>,
+    /// Use a disk whose syncs are known not to flush, such as ext4 with `nobarrier`. A power cut
+    /// can then lose acknowledged data.
+    #[arg(long, env = "PALISADE_ALLOW_UNFLUSHED_SYNCS")]
+    pub allow_unflushed_syncs: bool,
     /// The preset for timeouts and intervals. Use the same one on all voters and nodes.
     #[arg(long, env = "PALISADE_PROFILE", value_enum)]
     pub profile: Option<Profile>,
@@ -262,6 +270,7 @@ impl SidecarRunArgs {
             peers: if self.peers.is_empty() { file.peers } else { self.peers },
             join: self.join || file.join,
             failure_domain: self.failure_domain.or(file.failure_domain),
+            allow_unflushed_syncs: self.allow_unflushed_syncs || file.allow_unflushed_syncs,
             profile: self.profile.or(file.profile),
             timings: TimingChanges::over(self.timings, file.timings),
             tls_ca: self.tls_ca.or(file.tls_ca),
@@ -305,6 +314,7 @@ impl NodeRunArgs {
             no_polling: self.no_polling || file.no_polling,
             scrub_bytes_per_second: self.scrub_bytes_per_second.or(file.scrub_bytes_per_second),
             io: self.io.or(file.io),
+            allow_unflushed_syncs: self.allow_unflushed_syncs || file.allow_unflushed_syncs,
             profile: self.profile.or(file.profile),
             timings: TimingChanges::over(self.timings, file.timings),
             tls_ca: self.tls_ca.or(file.tls_ca),

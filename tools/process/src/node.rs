@@ -143,6 +143,7 @@ fn classify_start_error(error: NodeError) -> anyhow::Error {
         NodeError::Identity(error) => {
             matches!(**error, IdentityError::Locked { .. } | IdentityError::OtherNode { .. })
         }
+        NodeError::UnflushedSyncs(unflushed) => return Refusal::of_unflushed(unflushed).into(),
         NodeError::Open(error) => outcome::is_refusal(error),
         _ => false,
     };
@@ -219,6 +220,7 @@ fn voter_of(
         peers: if args.voter_join { Vec::new() } else { voters.clone() },
         join: args.voter_join,
         failure_domain: args.rack.clone(),
+        allow_unflushed_syncs: args.allow_unflushed_syncs,
         profile: args.profile,
         timings: args.timings.clone(),
         ..SidecarRunArgs::default()
@@ -246,6 +248,7 @@ fn config_of(args: NodeRunArgs) -> anyhow::Result<(NodeConfig, NodeOptions)> {
     options.host = args.host.filter(|host| !host.is_empty());
     config.shards = args.shards.unwrap_or_else(|| EngineConfig::new(&config.data_directory).shards);
     config.pin_shards = !args.unpinned;
+    options.allows_unflushed_syncs = args.allow_unflushed_syncs;
     options.polling_gap = args.no_polling.then_some(Duration::ZERO);
     if let Some(rate) = args.scrub_bytes_per_second {
         config.scrub_bytes_per_second = rate;

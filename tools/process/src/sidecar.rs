@@ -53,6 +53,7 @@ pub(crate) async fn start(
     let VoterOptions { advertise, advertise_admin, security, .. } = options.clone();
     let voter = Voter::start_with(config, options).await.map_err(|error| match error {
         StartError::Locked { .. } => Refusal(error.to_string()).into(),
+        StartError::UnflushedSyncs(unflushed) => Refusal::of_unflushed(&unflushed).into(),
         StartError::Certificate { .. }
         | StartError::BadName { .. }
         | StartError::BadFailureDomain { .. }
@@ -111,6 +112,7 @@ pub(crate) fn config_of(
     let advertise_admin = args.advertise_admin.as_ref();
     let mut options = VoterOptions::default();
     options.security = security;
+    options.allows_unflushed_syncs = args.allow_unflushed_syncs;
     // Without `--advertise`, the others know the address from `--peers` or `voter add`, whatever is
     // bound.
     if advertise.is_some() {

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use palisade_engine::io::UnflushedSyncs;
 use palisade_sidecar_metadata::security::{OpenPortError, Security};
 use palisade_sidecar_metadata::timings::Timings;
 
@@ -42,6 +43,9 @@ pub struct VoterOptions {
     pub advertise_admin: Option<String>,
     /// TLS and access control. The default is neither.
     pub security: Security,
+    /// Whether to start on a disk whose syncs are known not to flush, such as ext4 with
+    /// `nobarrier`. A power cut can then erase votes and committed changes.
+    pub allows_unflushed_syncs: bool,
 }
 
 /// Why a voter did not start. Nothing was changed unless the variant says otherwise.
@@ -131,6 +135,9 @@ pub enum StartError {
         /// The cluster's current lineage.
         lineage: u64,
     },
+    /// The disk's syncs are known not to flush.
+    #[error("{0}; or accept that risk with `VoterOptions::allows_unflushed_syncs`")]
+    UnflushedSyncs(UnflushedSyncs),
     /// Another process uses the directory.
     #[error("{path} is in use by another process")]
     Locked {
