@@ -17,6 +17,7 @@ mod full_disk;
 mod harness;
 mod healing;
 mod health;
+mod large_jobs;
 mod late_writes;
 mod launch;
 mod limits;

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::changes::configure_request::{CONFIGURE_MANY_PATH, CONFIGURE_PATH, ConfigureRequest};
 use super::changes::safeguard_request::{SAFEGUARDS_PATH, SafeguardRequest};
-use super::logs::{TRIM_PATH, TrimRequest};
+use super::logs::{TRIM_MANY_PATH, TRIM_PATH, TrimRequest};
 use super::server::{BODY_BYTES_MAX, bad_request, problem};
 use super::users::{USERS_PATH, UserRequest};
 use super::{ChangeRequest, CreateQueueRequest, CreateStreamRequest};
@@ -66,6 +66,7 @@ fn describe(path: &str, body: &[u8]) -> Option<Value> {
         CONFIGURE_PATH => parsed::<ConfigureRequest>(body),
         CONFIGURE_MANY_PATH => parsed::<Vec<ConfigureRequest>>(body),
         SAFEGUARDS_PATH => parsed::<SafeguardRequest>(body),
+        TRIM_MANY_PATH => parsed::<Vec<TrimRequest>>(body),
         TRIM_PATH => parsed::<TrimRequest>(body),
         _ => None,
     }

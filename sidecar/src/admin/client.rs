@@ -25,12 +25,12 @@ use super::changes::request::{AdminChange, ChangeRequest};
 use super::changes::safeguard_request::{SAFEGUARDS_PATH, SafeguardRequest};
 use super::error::AdminError;
 use super::http::{Failure, Reply, SNAPSHOT_PATH, read, read_answers, send_request};
-use super::logs::{LogEntry, TRIM_PATH, TrimRequest};
+use super::logs::{LogEntry, TRIM_MANY_PATH, TRIM_PATH, TrimAnswer, TrimRequest};
 use super::messages::{
     AdminAnswer, CanStop, ClusterStatus, ConfigEntry, CreateStreamRequest, DrillAnswer, NodeEntry,
     OperationEntry, PartitionEntry, PartitionHealth, StatusReport, StreamEntry, StreamHealth,
 };
-use super::server::BODY_BYTES_MAX;
+use super::server::{BODY_BYTES_MAX, refusal};
 use super::source::Page;
 use super::users::{USERS_PATH, UserEntry, UserRequest};
 use crate::sync_future::SyncFuture;
@@ -42,6 +42,11 @@ const LIVENESS_TIMEOUT: Duration = Duration::from_millis(500);
 /// The fraction of a deadline that the server gets. The rest is for the response to travel back.
 /// Otherwise a last-moment refusal would be lost, and the change's outcome would be unknown.
 const SERVER_DEADLINE_FRACTION: f64 = 0.9;
+
+/// The partitions in one page of a list. Each page has the whole deadline.
+const PAGE_PARTITIONS: usize = 1_000;
+/// A voter of release 0.4.0 has no pages, and ends its list after this many partitions.
+const UNPAGED_PARTITIONS_MAX: usize = 10_000;
 
 /// A client of the admin API. It can be given the addresses of any voters and nodes, and tries them
 /// in order.
@@ -175,11 +180,64 @@ impl AdminClient {
         before: u64,
         deadline: Duration,
     ) -> Result<u64, AdminError> {
+        self.ask_owner(
+            TRIM_PATH,
+            serde_json::json!(TrimRequest { stream, index, before }),
+            deadline,
+        )
+        .await
+    }
+
+    /// Like [`trim`](Self::trim), for up to [`TRIMS_MAX`](super::TRIMS_MAX) partitions of one owner
+    /// at once. Each item has a partition's index and the offset `before`. The results are in the
+    /// same order.
+    ///
+    /// # Errors
+    ///
+    /// As for [`trim`](Self::trim), for all partitions together.
+    pub async fn trim_many(
+        &self,
+        stream: Uuid,
+        trims: &[(u32, u64)],
+        deadline: Duration,
+    ) -> Result<Vec<Result<u64, AdminError>>, AdminError> {
+        let request = |&(index, before): &(u32, u64)| TrimRequest { stream, index, before };
+        let body = serde_json::json!(Vec::from_iter(trims.iter().map(request)));
+        let answers: Vec<TrimAnswer> = match self.ask_owner(TRIM_MANY_PATH, body, deadline).await {
+            // A node of release 0.4.0 takes one partition at a time.
+            Err(AdminError::Refused { answer, .. }) if lacks_route(&answer) => {
+                let mut results = Vec::new();
+                for &(index, before) in trims {
+                    match self.trim(stream, index, before, deadline).await {
+                        Err(error @ AdminError::Unreachable { .. }) => return Err(error),
+                        result => results.push(result),
+                    }
+                }
+                return Ok(results);
+            }
+            answers => answers?,
+        };
+        let result = |answer| match answer {
+            TrimAnswer::LogStart(log_start) => Ok(log_start),
+            TrimAnswer::Refused(answer) => {
+                Err(AdminError::Refused { url: self.urls[0].clone(), answer })
+            }
+        };
+        Ok(answers.into_iter().map(result).collect())
+    }
+
+    /// Posts a request to the first address only.
+    async fn ask_owner<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: serde_json::Value,
+        deadline: Duration,
+    ) -> Result<T, AdminError> {
         let url = self.urls.first().ok_or(AdminError::NoAddress)?;
-        let body = serde_json::json!(TrimRequest { stream, index, before }).to_string().into();
+        let body = body.to_string().into();
         let until = Instant::now() + deadline;
         let target = (url.as_str(), &self.credentials);
-        match send_request(target, &Method::POST, TRIM_PATH, body, (until, until)).await? {
+        match send_request(target, &Method::POST, path, body, (until, until)).await? {
             Ok(reply) => read(reply),
             Err(Failure::NotSent(why) | Failure::Lost(why)) => {
                 Err(AdminError::Unreachable { tried: vec![why] })
@@ -213,12 +271,64 @@ impl AdminClient {
         stream: Option<&str>,
         deadline: Duration,
     ) -> Result<Vec<PartitionEntry>, AdminError> {
-        let query = stream.map_or_else(String::new, |name| format!("?stream={}", escape(name)));
-        self.get_json(&format!("/v1/partitions{query}"), deadline).await
+        let mut all = Vec::new();
+        self.for_each_partition(stream, deadline, |partition| all.push(partition.entry)).await?;
+        Ok(all)
     }
 
-    /// Returns one partition by its index, or `None` if it does not exist. Use this for large
-    /// streams, whose partition list is truncated.
+    /// Passes all partitions, or those of one stream, to `visit`. It reads them in pages, so it
+    /// needs little memory. Each page has the whole `deadline`, and may be newer than the last.
+    ///
+    /// # Errors
+    ///
+    /// As [`status`](AdminClient::status). Some partitions may have been visited.
+    pub async fn for_each_partition(
+        &self,
+        stream: Option<&str>,
+        deadline: Duration,
+        mut visit: impl FnMut(PartitionHealth) + Send,
+    ) -> Result<(), AdminError> {
+        self.read_partitions(stream, None, deadline, &mut visit).await
+    }
+
+    async fn read_partitions(
+        &self,
+        stream: Option<&str>,
+        index: Option<u32>,
+        deadline: Duration,
+        visit: &mut (impl FnMut(PartitionHealth) + Send),
+    ) -> Result<(), AdminError> {
+        let mut path = "/v1/partitions?".to_owned();
+        path.extend(stream.map(|name| format!("stream={}&", escape(name))));
+        path.extend(index.map(|index| format!("index={index}&")));
+        let mut after = String::new();
+        loop {
+            let page_path = format!("{path}limit={PAGE_PARTITIONS}{after}");
+            let page: Vec<PartitionHealth> = match self.get_json(&page_path, deadline).await {
+                Err(AdminError::Refused { url, answer })
+                    if after.is_empty() && is_bad_request(&answer) =>
+                {
+                    let all: Vec<PartitionHealth> = self.get_json(&path, deadline).await?;
+                    if all.len() == UNPAGED_PARTITIONS_MAX {
+                        return Err(lacks_pages(url));
+                    }
+                    all.into_iter().for_each(visit);
+                    return Ok(());
+                }
+                Err(AdminError::Refused { url, answer }) if is_bad_request(&answer) => {
+                    return Err(lacks_pages(url));
+                }
+                page => page?,
+            };
+            let last = page.get(PAGE_PARTITIONS - 1).map(|last| &last.entry);
+            let next = last.map(|last| format!("&after={}/{}", last.stream, last.index));
+            page.into_iter().for_each(&mut *visit);
+            let Some(next) = next else { return Ok(()) };
+            after = next;
+        }
+    }
+
+    /// Returns one partition by its index, or `None` if it does not exist.
     ///
     /// # Errors
     ///
@@ -353,10 +463,9 @@ impl AdminClient {
         index: Option<u32>,
         deadline: Duration,
     ) -> Result<Vec<PartitionHealth>, AdminError> {
-        let stream = stream.map(|name| format!("stream={}", escape(name)));
-        let query: Vec<_> =
-            stream.into_iter().chain(index.map(|it| format!("index={it}"))).collect();
-        self.get_json(&format!("/v1/partitions?{}", query.join("&")), deadline).await
+        let mut all = Vec::new();
+        self.read_partitions(stream, index, deadline, &mut |partition| all.push(partition)).await?;
+        Ok(all)
     }
 
     /// Lists all voters and learners.
@@ -721,6 +830,16 @@ async fn check_responsive(
 fn share_until(until: Instant, addresses_left: usize) -> Instant {
     let left = until.saturating_duration_since(Instant::now());
     Instant::now() + left / u32::try_from(addresses_left.max(1)).unwrap_or(u32::MAX)
+}
+
+fn is_bad_request(answer: &AdminAnswer) -> bool {
+    matches!(answer, AdminAnswer::Refused { reason, .. } if reason == "bad_request")
+}
+
+fn lacks_pages(url: String) -> AdminError {
+    let message = "a voter of release 0.4.0 cannot list this many partitions; upgrade the voters, \
+                   or pass an upgraded one with --admin";
+    AdminError::Refused { url, answer: Box::new(refusal("voters_too_old", message)) }
 }
 
 fn found<T>(shown: Result<T, AdminError>) -> Result<Option<T>, AdminError> {

@@ -3,6 +3,7 @@
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Json, Response};
+use futures_util::future::join_all;
 use palisade_engine::error::ChangeError;
 use palisade_engine::id::{PartitionIndex, StreamId};
 use palisade_engine::status::PartitionStatus;
@@ -11,9 +12,16 @@ use palisade_sidecar_metadata::state::{KAFKA_GROUPS_STREAM, StreamRole};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::server::{Source, bad_request, problem};
+use super::messages::AdminAnswer;
+use super::server::{Source, bad_request, problem, refusal};
 
 pub(super) const TRIM_PATH: &str = "/v1/trim";
+pub(super) const TRIM_MANY_PATH: &str = "/v1/trim-many";
+
+/// The most partitions in one call of [`AdminClient::trim_many`](super::AdminClient::trim_many).
+pub const TRIMS_MAX: usize = 256;
+/// The most partitions that are asked for their state at once.
+const DESCRIBED_AT_ONCE: usize = 256;
 
 /// One partition of `GET /v1/logs/{uuid}`, as its owner has it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,6 +63,14 @@ pub(super) struct TrimRequest {
     pub(super) before: u64,
 }
 
+/// The outcome of one trim.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(untagged)]
+pub(super) enum TrimAnswer {
+    LogStart(u64),
+    Refused(Box<AdminAnswer>),
+}
+
 pub(super) async fn list(State(source): State<Source>, Path(stream): Path<String>) -> Response {
     let Ok(stream) = stream.parse::<Uuid>() else {
         return bad_request("name the stream by its uuid");
@@ -63,14 +79,15 @@ pub(super) async fn list(State(source): State<Source>, Path(stream): Path<String
     let mut owned = engine.partitions();
     owned.retain(|it| it.id.stream.0 == stream.as_u128() && it.owned.is_some());
     let mut entries = Vec::new();
-    for status in owned {
-        entries.extend(describe(&engine, status).await);
+    for some in owned.chunks(DESCRIBED_AT_ONCE) {
+        let describing: Vec<_> = some.iter().map(|status| describe(&engine, status)).collect();
+        entries.extend(join_all(describing).await.into_iter().flatten());
     }
     Json(entries).into_response()
 }
 
 /// Returns `None` if the partition has just been closed.
-async fn describe(engine: &Engine, status: PartitionStatus) -> Option<LogEntry> {
+async fn describe(engine: &Engine, status: &PartitionStatus) -> Option<LogEntry> {
     let state = engine.partition(&status.id)?.compaction().await.ok()?;
     Some(LogEntry {
         index: status.id.index.0,
@@ -87,31 +104,55 @@ async fn describe(engine: &Engine, status: PartitionStatus) -> Option<LogEntry> 
 }
 
 pub(super) async fn trim(State(source): State<Source>, body: axum::body::Bytes) -> Response {
-    let TrimRequest { stream, index, before } = match serde_json::from_slice(&body) {
+    let request = match serde_json::from_slice(&body) {
         Ok(request) => request,
         Err(error) => return bad_request(&error.to_string()),
     };
     let Some(engine) = source.engine() else { return not_a_node() };
+    let (status, answer) = trim_log(&engine, request).await;
+    (status, Json(answer)).into_response()
+}
+
+/// Trims several partitions at once, so that they share their syncs.
+pub(super) async fn trim_many(State(source): State<Source>, body: axum::body::Bytes) -> Response {
+    let requests: Vec<TrimRequest> = match serde_json::from_slice(&body) {
+        Ok(requests) => requests,
+        Err(error) => return bad_request(&error.to_string()),
+    };
+    if requests.len() > TRIMS_MAX {
+        return bad_request(&format!("a request takes at most {TRIMS_MAX} partitions"));
+    }
+    let Some(engine) = source.engine() else { return not_a_node() };
+    let trims: Vec<_> = requests.into_iter().map(|request| trim_log(&engine, request)).collect();
+    let answers = join_all(trims).await.into_iter().map(|(_, answer)| answer);
+    Json(answers.collect::<Vec<_>>()).into_response()
+}
+
+async fn trim_log(engine: &Engine, request: TrimRequest) -> (StatusCode, TrimAnswer) {
+    let refused = |status, reason: &str, message: &str| {
+        (status, TrimAnswer::Refused(Box::new(refusal(reason, message))))
+    };
+    let TrimRequest { stream, index, before } = request;
     let id = PartitionId { stream: StreamId(stream.as_u128()), index: PartitionIndex(index) };
     let Some(log) = engine.partition(&id).filter(|log| log.serving_epoch().is_some()) else {
-        return problem(StatusCode::CONFLICT, "not_owner", "this node does not own the partition");
+        return refused(StatusCode::CONFLICT, "not_owner", "this node does not own the partition");
     };
     if StreamRole::of(id.stream.0) != StreamRole::Log
         || log.name().stream.as_str() == KAFKA_GROUPS_STREAM
     {
-        return problem(StatusCode::CONFLICT, "not_a_log", "queues and groups trim themselves");
+        return refused(StatusCode::CONFLICT, "not_a_log", "queues and groups trim themselves");
     }
     if log.lacks_quorum() {
-        return problem(StatusCode::CONFLICT, "no_quorum", "too few of the replicas are up");
+        return refused(StatusCode::CONFLICT, "no_quorum", "too few of the replicas are up");
     }
     match log.trim(Offset(before)).await {
-        Ok(log_start) => Json(log_start.0).into_response(),
+        Ok(log_start) => (StatusCode::OK, TrimAnswer::LogStart(log_start.0)),
         Err(error @ ChangeError::OutOfRange { .. }) => {
-            problem(StatusCode::CONFLICT, "out_of_range", &error.to_string())
+            refused(StatusCode::CONFLICT, "out_of_range", &error.to_string())
         }
         Err(error) => {
             let message = format!("{error}; the trim may still take effect, and is safe to repeat");
-            problem(StatusCode::SERVICE_UNAVAILABLE, "not_trimmed", &message)
+            refused(StatusCode::SERVICE_UNAVAILABLE, "not_trimmed", &message)
         }
     }
 }

@@ -302,6 +302,10 @@ pub struct ClusterStatus {
     /// The failures that the weakest 1,000 streams survive. Empty if no voter can be asked.
     #[serde(default)]
     pub survives: Vec<Tolerance>,
+    /// The keys among `survives`, `queues` and `groups` whose lists have reached their limit, and
+    /// may lack entries.
+    #[serde(default)]
+    pub truncated: Vec<String>,
     /// What is wrong, unless the process's release does not say.
     pub verdict: Option<super::Verdict>,
 }

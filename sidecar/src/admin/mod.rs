@@ -15,6 +15,7 @@ mod logs;
 mod messages;
 mod metrics;
 mod origin;
+mod partition_list;
 mod queries;
 mod server;
 mod source;
@@ -31,7 +32,7 @@ pub use changes::request::{AdminChange, ChangeRequest};
 pub use changes::safeguard_request::SafeguardRequest;
 pub use client::AdminClient;
 pub use error::AdminError;
-pub use logs::{LogCompaction, LogEntry};
+pub use logs::{LogCompaction, LogEntry, TRIMS_MAX};
 pub use messages::{
     AdminAnswer, CanStop, ClusterStatus, ConfigEntry, CreateStreamRequest, DrillAnswer,
     ElectionEntry, LatestElection, NodeEntry, OperationEntry, PartitionEntry, PartitionHealth,

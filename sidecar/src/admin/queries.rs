@@ -10,15 +10,15 @@ use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{Html, IntoResponse, Json, Response};
 use palisade_sidecar_metadata::state::{Duty, OperationId, Refusal, View};
+use palisade_sidecar_metadata::status::Consumers;
 use palisade_sidecar_metadata::status::node::NodeStatus;
-use palisade_sidecar_voter::member::{ClusterHealth, MetadataRole, Tolerance};
+use palisade_sidecar_voter::member::{MetadataRole, Tolerance};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::messages::{
-    ClusterStatus, ConfigEntry, LatestElection, OperationEntry, PartitionEntry, PartitionHealth,
-    StreamEntry, StreamHealth,
+    ClusterStatus, ConfigEntry, LatestElection, OperationEntry, StreamEntry, StreamHealth,
 };
 use super::metrics::{self, MetricsText};
 use super::server::{Source, bad_request, problem};
@@ -27,8 +27,7 @@ use super::verdict::{VERDICT_PATH, Verdict};
 
 /// The most elections in one response.
 const ELECTIONS_LISTED_MAX: usize = 20;
-/// The most partitions in one response.
-const PARTITIONS_LISTED_MAX: usize = 10_000;
+/// The most streams in the status key `survives`.
 const TOLERANCES_LISTED_MAX: usize = 1_000;
 pub(super) const SURVIVES_PATH: &str = "/v1/survives";
 /// A node's status must not depend on the voters, so it waits only briefly for their part.
@@ -46,27 +45,55 @@ pub(super) async fn page() -> impl IntoResponse {
 pub(super) async fn status(State(source): State<Source>) -> Response {
     let report = source.status();
     let consumers = source.consumers().worst();
-    let (survives, verdict) = match weakest_streams(&source) {
+    // One more stream shows whether the list is complete.
+    let limit = TOLERANCES_LISTED_MAX + 1;
+    let (survives, verdict) = match weakest_streams(&source, limit) {
         Some(survives) => (Some(survives), Some(Verdict::local(&source, &report.majority))),
-        None => tokio::join!(ask_voter(&source, SURVIVES_PATH), ask_voter(&source, VERDICT_PATH)),
+        None => {
+            let survives_path = format!("{SURVIVES_PATH}?limit={limit}");
+            tokio::join!(ask_voter(&source, &survives_path), ask_voter(&source, VERDICT_PATH))
+        }
     };
-    let survives = survives.unwrap_or_default();
+    let mut survives = survives.unwrap_or_default();
+    let lists = [
+        ("survives", survives.len() > TOLERANCES_LISTED_MAX),
+        // Each node has shortened its own report, so a full list may lack entries.
+        ("queues", consumers.queues.len() == Consumers::LISTED_MAX),
+        ("groups", consumers.groups.len() == Consumers::LISTED_MAX),
+    ];
+    let truncated = lists.iter().filter(|(_, is_full)| *is_full).map(|(key, _)| key.to_string());
+    let truncated = truncated.collect();
+    survives.truncate(TOLERANCES_LISTED_MAX);
     let verdict = verdict.or_else(|| Some(Verdict::without_voters(&source, &report.majority)));
-    Json(ClusterStatus { report, consumers, survives, verdict }).into_response()
+    Json(ClusterStatus { report, consumers, survives, truncated, verdict }).into_response()
 }
 
 pub(super) async fn verdict(State(source): State<Source>) -> Response {
     listed(&source, |_| Verdict::local(&source, &source.status().majority))
 }
 
-pub(super) async fn list_tolerances(State(source): State<Source>) -> Response {
-    weakest_streams(&source).map_or_else(no_metadata, |it| Json(it).into_response())
+/// The query parameters of `GET /v1/survives`.
+#[derive(Debug, Deserialize)]
+pub(super) struct ToleranceQuery {
+    /// Selects only this many of the weakest streams.
+    limit: Option<usize>,
 }
 
-fn weakest_streams(source: &Source) -> Option<Vec<Tolerance>> {
+pub(super) async fn list_tolerances(
+    State(source): State<Source>,
+    query: Result<Query<ToleranceQuery>, QueryRejection>,
+) -> Response {
+    let limit = match query {
+        Ok(Query(query)) => query.limit.unwrap_or(usize::MAX),
+        Err(error) => return bad_request(&error.body_text()),
+    };
+    weakest_streams(&source, limit).map_or_else(no_metadata, |all| Json(all).into_response())
+}
+
+fn weakest_streams(source: &Source, limit: usize) -> Option<Vec<Tolerance>> {
     let health = source.view().and(source.role())?.health();
     let mut all = health.tolerances(health.view().streams());
-    all.truncate(TOLERANCES_LISTED_MAX);
+    all.truncate(limit);
     Some(all)
 }
 
@@ -120,46 +147,6 @@ pub(super) async fn node(State(source): State<Source>) -> Response {
         Some(status) => Json(NodeResponse { status, health: source.node_health() }).into_response(),
         None => problem(StatusCode::NOT_FOUND, "not_a_node", "this process serves no records"),
     }
-}
-
-/// The query parameters of `GET /v1/partitions`.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(super) struct PartitionQuery {
-    /// Selects the partitions of one stream.
-    stream: Option<String>,
-    /// Selects the partitions with this index.
-    index: Option<u32>,
-}
-
-pub(super) async fn list_partitions(
-    State(source): State<Source>,
-    query: Result<Query<PartitionQuery>, QueryRejection>,
-) -> Response {
-    let query = match query {
-        Ok(Query(query)) => query,
-        Err(error) => return bad_request(&error.body_text()),
-    };
-    let Some(view) = source.view() else { return no_metadata() };
-    let health = source.role().map_or_else(|| ClusterHealth::new(view), MetadataRole::health);
-    let wanted = query.stream.as_deref();
-    let partitions = health.view().partitions().filter(|(id, stream, _)| {
-        wanted.is_none_or(|name| stream.name == name)
-            && query.index.is_none_or(|index| id.index == index)
-    });
-    let entries = partitions.take(PARTITIONS_LISTED_MAX).map(|(id, stream, partition)| {
-        let entry = PartitionEntry::of(health.view(), id, stream, partition);
-        let previous = partition.previous_sets().map(|(set, ack_quorum)| {
-            (set.iter().map(|(node, _)| health.view().node_name(*node)).collect(), *ack_quorum)
-        });
-        PartitionHealth {
-            entry,
-            replica_states: health.replicas(id, partition),
-            previous_sets: previous.collect(),
-            copies: health.copies_of(id, partition),
-        }
-    });
-    Json(entries.collect::<Vec<_>>()).into_response()
 }
 
 /// The latest elections of all partitions, the newest first.

@@ -119,7 +119,7 @@ fn router(source: Source, bound: SocketAddr) -> Router {
         .route(super::catalog::CATALOG_PATH, get(queries::catalog))
         .route("/v1/hosts", get(queries::list_hosts))
         .route(queries::SURVIVES_PATH, get(queries::list_tolerances))
-        .route("/v1/partitions", get(queries::list_partitions))
+        .route("/v1/partitions", get(super::partition_list::list))
         .route("/v1/elections", get(queries::list_elections))
         .route("/v1/config", get(queries::list_config))
         .route("/v1/operations/{id}", get(queries::operation))
@@ -136,6 +136,7 @@ fn router(source: Source, bound: SocketAddr) -> Router {
         .route("/v1/node", get(queries::node))
         .route("/v1/logs/{stream}", get(super::logs::list))
         .route(super::logs::TRIM_PATH, post(super::logs::trim))
+        .route(super::logs::TRIM_MANY_PATH, post(super::logs::trim_many))
         .route("/metrics", get(queries::metrics))
         .route("/ready/data", get(ready_data))
         .route("/ready/admin", get(ready_admin))
@@ -161,13 +162,17 @@ pub(super) fn bad_request(message: &str) -> Response {
 
 /// Builds an error response that is not the outcome of a change.
 pub(super) fn problem(status: StatusCode, reason: &str, message: &str) -> Response {
-    let body = AdminAnswer::Refused {
+    (status, Json(refusal(reason, message))).into_response()
+}
+
+/// Builds the body of a [`problem`].
+pub(super) fn refusal(reason: &str, message: &str) -> AdminAnswer {
+    AdminAnswer::Refused {
         reason: reason.to_owned(),
         message: message.to_owned(),
         live: 0,
         needed: 0,
         missing: Vec::new(),
         retry_after_ms: 0,
-    };
-    (status, Json(body)).into_response()
+    }
 }

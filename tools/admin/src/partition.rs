@@ -43,7 +43,12 @@ async fn list(args: &PartitionListArgs, json: bool) -> anyhow::Result<Outcome> {
     let client = args.admin.client()?;
     let partitions =
         client.partition_health(args.stream.as_deref(), None, args.admin.deadline).await;
-    show(&partitions.map_err(classify)?, json, |partitions| table(partitions))
+    let partitions = partitions.map_err(classify)?;
+    // An empty list would pass for a stream without faults.
+    if let Some(stream) = args.stream.as_ref().filter(|_| partitions.is_empty()) {
+        return Err(not_found("stream", stream));
+    }
+    show(&partitions, json, |partitions| table(partitions))
 }
 
 async fn find(args: &PartitionShowArgs) -> anyhow::Result<PartitionHealth> {

@@ -39,23 +39,15 @@ pub(crate) async fn abort(args: &PartitionShowArgs, json: bool) -> anyhow::Resul
     let index = index.parse().ok().ok_or_else(missing)?;
     let calls = connect(&args.admin).await?;
     let key = PartitionKey { stream: calls.0.owners(stream).await.map_err(refused)?.stream, index };
-    // A coordinator forgets a transaction only after its end. So one that is open here both before
-    // and after the listing, but is not listed, will never end.
-    let before = calls.open_in(stream, index).await.map_err(refused)?;
-    let listed = calls.list().await.map_err(refused)?;
-    let mut open = calls.open_in(stream, index).await.map_err(refused)?;
-    open.retain(|it| before.contains(it));
     let mut aborted = Vec::new();
-    let mut running = None;
-    for (id, first_offset) in open {
-        match listed.iter().find(|it| (it.producer, it.number) == (id.producer, id.number)) {
-            Some(known) => _ = running.get_or_insert(known),
-            None => {
-                calls.end_in(stream, key, id, Decision::Abort).await.map_err(refused)?;
-                aborted.push(Aborted { producer: id.producer, number: id.number, first_offset });
-            }
+    // An owner lists only its oldest open transactions, so each round may uncover more.
+    let running = loop {
+        let count_before = aborted.len();
+        let running = abort_listed(&calls, stream, key, &mut aborted).await.map_err(refused)?;
+        if aborted.len() == count_before {
+            break running;
         }
-    }
+    };
     if let Some(running) = running.filter(|_| aborted.is_empty()) {
         let message = format!(
             "the transaction of {:?} is {}, and its coordinator will end it; see `palisade \
@@ -73,6 +65,33 @@ pub(crate) async fn abort(args: &PartitionShowArgs, json: bool) -> anyhow::Resul
         }
         if text.is_empty() { format!("{} has no open transaction\n", args.partition) } else { text }
     })
+}
+
+/// Aborts the open transactions that the owner lists and that no coordinator knows, and adds them
+/// to `aborted`. Returns the oldest one that its coordinator will end.
+async fn abort_listed(
+    calls: &TransactionCalls,
+    stream: &str,
+    key: PartitionKey,
+    aborted: &mut Vec<Aborted>,
+) -> Result<Option<TransactionSummary>, ClientError> {
+    // A coordinator forgets a transaction only after its end. So one that is open here both before
+    // and after the listing, but is not listed, will never end.
+    let before = calls.open_in(stream, key.index).await?;
+    let listed = calls.list().await?;
+    let mut open = calls.open_in(stream, key.index).await?;
+    open.retain(|transaction| before.contains(transaction));
+    let mut running = None;
+    for (id, first_offset) in open {
+        let is_same = |producer, number| (producer, number) == (id.producer, id.number);
+        if let Some(known) = listed.iter().find(|known| is_same(known.producer, known.number)) {
+            running.get_or_insert(known);
+        } else if !aborted.iter().any(|done| is_same(done.producer, done.number)) {
+            calls.end_in(stream, key, id, Decision::Abort).await?;
+            aborted.push(Aborted { producer: id.producer, number: id.number, first_offset });
+        }
+    }
+    Ok(running.cloned())
 }
 
 async fn connect(args: &AdminArgs) -> anyhow::Result<TransactionCalls> {

@@ -7,9 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::wire::consumers::QueueCounts;
 
-/// The most queues, and the most groups, that one report or status lists.
-const LISTED_MAX: usize = 100;
-
 /// The fullest queues and the groups with the most lag, at most 100 of each.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -62,6 +59,9 @@ impl GroupSummary {
 }
 
 impl Consumers {
+    /// The most queues, and the most groups, that one report or status lists.
+    pub const LISTED_MAX: usize = 100;
+
     /// Combines the lists of several partitions or nodes, in any order.
     #[doc(hidden)]
     pub fn merge<'a>(parts: impl IntoIterator<Item = &'a Consumers>) -> Consumers {
@@ -100,9 +100,9 @@ impl Consumers {
         self.queues.sort_by_key(|QueueSummary { partitions_counted, counts, .. }| {
             (*partitions_counted > 0, Reverse(counts.ready.saturating_add(counts.dead)))
         });
-        self.queues.truncate(LISTED_MAX);
+        self.queues.truncate(Consumers::LISTED_MAX);
         self.groups.sort_by_key(|group| Reverse(group.lag));
-        self.groups.truncate(LISTED_MAX);
+        self.groups.truncate(Consumers::LISTED_MAX);
         self
     }
 

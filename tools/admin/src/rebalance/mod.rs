@@ -1,10 +1,11 @@
-//! `palisade rebalance`: reads the current placement, plans the moves, and executes them a few
-//! partitions at a time.
+//! `palisade rebalance`: reads the current placement, plans the moves, and executes them. Only a
+//! few large partitions are copied at a time.
 
 mod mover;
 mod plan;
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use comfy_table::Table;
@@ -13,13 +14,23 @@ use futures_util::{StreamExt, stream};
 use palisade_cli::RebalanceArgs;
 use palisade_process::outcome::{AnsweredRefusal, Outcome};
 use palisade_process::quantities::counted;
-use palisade_sidecar::admin::{AdminClient, AdminError, PartitionEntry};
+use palisade_sidecar::admin::{AdminClient, AdminError, PartitionEntry, PartitionHealth};
 use palisade_sidecar::types::Duty;
 use serde::Serialize;
 
 use super::{classify, show};
 use mover::{MoveError, Mover};
 use plan::{Move, Node, Partition, Plan, Share};
+
+/// The moves in progress that copy a large partition, unless `--parallel` says otherwise.
+const LARGE_MOVES_MAX: usize = 4;
+/// The moves in progress that copy little or nothing. They mostly wait for the voters, whose work
+/// for one round of changes is about the same for one partition as for hundreds.
+const SMALL_MOVES_MAX: usize = 256;
+/// A partition up to this size is small, so all small moves together copy at most 256 MiB at once.
+const SMALL_BYTES_MAX: u64 = 1 << 20;
+/// A node gets at least this long to list the sizes of its partitions.
+const SIZES_DEADLINE_MIN: Duration = Duration::from_secs(30);
 
 /// The output of the command.
 #[derive(Debug, Serialize)]
@@ -59,8 +70,14 @@ pub(crate) async fn run(args: &RebalanceArgs, json: bool) -> anyhow::Result<Outc
     let moves = moves.into_iter().map(planned).collect();
     let mut report = Report { outcome: "done", dry_run: args.dry_run, moves, nodes, skipped };
     if !args.dry_run && !report.moves.is_empty() {
+        // An operator who sets the pace gets it for all moves.
+        let small = if args.parallel.is_none() && args.pause.is_zero() {
+            find_small(&admin, &report.moves, args).await?
+        } else {
+            BTreeSet::new()
+        };
         let mover = Mover::new(admin, deadline, args.move_within);
-        execute(&mover, &mut report.moves, args, json).await;
+        execute(&mover, &mut report.moves, &small, args, json).await;
         let failed = report.moves.iter().find_map(|one| Some((&one.change, one.error.as_ref()?)));
         if let Some((change, error)) = failed {
             if !mover.has_changed() {
@@ -86,54 +103,90 @@ async fn make_plan(admin: &AdminClient, deadline: Duration) -> Result<Plan, Admi
         rack: node.rack,
     });
     let mut partitions = Vec::new();
-    for stream in admin.streams(deadline).await? {
-        let mut entries = admin.partitions(Some(&stream.name), deadline).await?;
-        // The API truncates the partition list of a very large stream, so fetch the rest one by
-        // one.
-        for index in (0u32..).take(stream.partitions).skip(entries.len()) {
-            entries.extend(admin.partition(&stream.name, index, deadline).await?);
-        }
-        partitions.extend(entries.into_iter().map(|entry| partition_of(&stream.name, entry)));
-    }
+    let note = |partition: PartitionHealth| partitions.push(partition_of(partition.entry));
+    admin.for_each_partition(None, deadline, note).await?;
     Ok(plan::plan(&nodes.collect::<Vec<_>>(), &partitions))
 }
 
-fn partition_of(stream: &str, entry: PartitionEntry) -> Partition {
+fn partition_of(entry: PartitionEntry) -> Partition {
     let is_changing = !entry.joining.is_empty();
     let replicas = if is_changing { entry.joining } else { entry.replicas };
-    let stream = stream.to_owned();
+    let stream = entry.name.rsplit_once('/').map_or(&*entry.name, |(name, _)| name).to_owned();
     let index = entry.index;
     let owner = entry.owner;
     Partition { stream, index, replicas, owner, is_changing }
 }
 
-/// Runs the moves in order, `--parallel` at a time, and records the result of each.
-async fn execute(mover: &Mover, moves: &mut [MoveReport], args: &RebalanceArgs, json: bool) {
+/// Returns the partitions whose moves copy little or nothing.
+async fn find_small(
+    admin: &AdminClient,
+    moves: &[MoveReport],
+    args: &RebalanceArgs,
+) -> anyhow::Result<BTreeSet<String>> {
+    let changes = moves.iter().map(|report| &report.change);
+    let (handovers, copies): (Vec<_>, Vec<_>) =
+        changes.partition(|change| change.replicas == change.replicas_before);
+    let mut small = BTreeSet::from_iter(handovers.iter().map(|change| change.partition.clone()));
+    let owners = BTreeSet::from_iter(copies.iter().map(|change| &change.owner_before));
+    let credentials = args.admin.credentials.load()?;
+    let mut nodes = admin.nodes(args.admin.deadline).await.map_err(classify)?;
+    nodes.retain(|node| owners.contains(&node.name));
+    for node in nodes {
+        let owner = AdminClient::with_credentials(vec![node.admin_address], credentials.clone());
+        match owner.node(args.admin.deadline.max(SIZES_DEADLINE_MIN)).await {
+            Ok(status) => {
+                let owned = status.partitions.into_iter().filter(|log| log.epoch.is_some());
+                let light = owned.filter(|log| log.segment_bytes <= SMALL_BYTES_MAX);
+                small.extend(light.map(|log| log.name));
+            }
+            Err(error) => eprintln!(
+                "palisade: the partitions of {} count as large, and move slowly: {error}",
+                node.name
+            ),
+        }
+    }
+    Ok(small)
+}
+
+/// Runs the moves of the `small` partitions beside the others, each kind in its order, and records
+/// the result of each.
+async fn execute(
+    mover: &Mover,
+    moves: &mut [MoveReport],
+    small: &BTreeSet<String>,
+    args: &RebalanceArgs,
+    json: bool,
+) {
     let all = moves.len();
-    let started = &Cell::new(0);
-    let ended = &Cell::new(0);
-    let is_stuck = &Cell::new(false);
-    stream::iter(moves)
-        .for_each_concurrent(usize::from(args.parallel), |one| async move {
-            if is_stuck.get() {
-                return;
-            }
-            started.set(started.get() + 1);
-            let moved = mover.execute(&one.change).await;
-            is_stuck.set(is_stuck.get() || matches!(moved, Err(MoveError::Stuck(_))));
-            (one.state, one.error) = match moved {
-                Ok(()) => (State::Done, None),
-                Err(MoveError::Refused(why) | MoveError::Stuck(why)) => (State::Failed, Some(why)),
-            };
-            ended.set(ended.get() + 1);
-            if !json {
-                eprintln!("[{}/{all}] {}", ended.get(), line_of(one));
-            }
-            if started.get() < all && !is_stuck.get() {
-                tokio::time::sleep(args.pause).await;
-            }
-        })
-        .await;
+    let started = Cell::new(0);
+    let ended = Cell::new(0);
+    let is_stuck = Cell::new(false);
+    let run_move = async |one: &mut MoveReport| {
+        if is_stuck.get() {
+            return;
+        }
+        started.set(started.get() + 1);
+        let moved = mover.execute(&one.change).await;
+        is_stuck.set(is_stuck.get() || matches!(moved, Err(MoveError::Stuck(_))));
+        (one.state, one.error) = match moved {
+            Ok(()) => (State::Done, None),
+            Err(MoveError::Refused(why) | MoveError::Stuck(why)) => (State::Failed, Some(why)),
+        };
+        ended.set(ended.get() + 1);
+        if !json {
+            eprintln!("[{}/{all}] {}", ended.get(), line_of(one));
+        }
+        if started.get() < all && !is_stuck.get() {
+            tokio::time::sleep(args.pause).await;
+        }
+    };
+    let (small_moves, large_moves): (Vec<_>, Vec<_>) =
+        moves.iter_mut().partition(|one| small.contains(&one.change.partition));
+    let large_moves_max = args.parallel.map_or(LARGE_MOVES_MAX, usize::from);
+    tokio::join!(
+        stream::iter(small_moves).for_each_concurrent(SMALL_MOVES_MAX, &run_move),
+        stream::iter(large_moves).for_each_concurrent(large_moves_max, &run_move),
+    );
 }
 
 fn line_of(report: &MoveReport) -> String {

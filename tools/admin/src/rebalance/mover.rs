@@ -9,11 +9,16 @@ use palisade_sidecar::admin::{
     AdminAnswer, AdminChange, AdminClient, AdminError, ChangeRequest, PartitionEntry,
 };
 use palisade_sidecar::types::{OperationId, Stage};
+use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::plan::Move;
 
-/// How often the metadata is polled during a move.
+/// The most requests in flight for all moves together, so that they leave room at the admin port.
+const REQUESTS_MAX: usize = 16;
+/// The longest pause between two polls of one move, and the age up to which a list of nodes is used.
+const POLL_PAUSE_MAX: Duration = Duration::from_secs(2);
+/// How often the metadata is polled at the start of a move.
 const POLL_EVERY: Duration = Duration::from_millis(200);
 /// How long to retry after a transient fault, such as an election or a voter restart.
 const FAULT_WAIT: Duration = Duration::from_secs(15);
@@ -39,11 +44,21 @@ pub(super) struct Mover {
     /// The time limit for one move.
     move_within: Duration,
     has_changed: Cell<bool>,
+    requests: Semaphore,
+    /// The names of the nodes that are gone, and when they were listed.
+    gone: Mutex<Option<(Instant, Vec<String>)>>,
 }
 
 impl Mover {
     pub(super) fn new(admin: AdminClient, deadline: Duration, move_within: Duration) -> Mover {
-        Mover { admin, deadline, move_within, has_changed: Cell::new(false) }
+        Mover {
+            admin,
+            deadline,
+            move_within,
+            has_changed: Cell::new(false),
+            requests: Semaphore::new(REQUESTS_MAX),
+            gone: Mutex::default(),
+        }
     }
 
     /// Returns whether any change was admitted, or may have been.
@@ -84,35 +99,46 @@ impl Mover {
 
     /// Waits until the new replicas have all records and the new set has settled.
     async fn until_copied(&self, change: &Move, operation: OperationId) -> Result<(), MoveError> {
+        let began = Instant::now();
         loop {
+            sleep(poll_pause(began)).await;
             // A lagging voter may not know the operation yet.
-            let entry = with_retries(|| self.admin.operation(operation, self.deadline)).await?;
+            let entry =
+                self.with_retries(|| self.admin.operation(operation, self.deadline)).await?;
             match entry.and_then(|entry| entry.progress).map(|progress| progress.stage) {
                 Some(Stage::Finished) => return Ok(()),
                 Some(Stage::Replaced) => return Err(changed_meanwhile()),
                 Some(Stage::UnderWay) | None => {}
             }
-            let nodes = with_retries(|| self.admin.nodes(self.deadline)).await?;
-            if let Some(node) =
-                nodes.iter().find(|node| node.gone && change.replicas.contains(&node.name))
-            {
+            if let Some(node) = self.first_gone(&change.replicas).await? {
                 return Err(MoveError::Stuck(format!(
                     "{} is gone; the move continues when it returns, or `palisade partition \
                      replicas {} --nodes {}` reverts it",
-                    node.name,
+                    node,
                     change.partition,
                     change.replicas_before.join(",")
                 )));
             }
-            sleep(POLL_EVERY).await;
         }
+    }
+
+    /// Returns one of `nodes` that is gone. All moves share one list of the nodes.
+    async fn first_gone(&self, nodes: &[String]) -> Result<Option<String>, MoveError> {
+        let mut gone = self.gone.lock().await;
+        if gone.as_ref().is_none_or(|(listed_at, _)| listed_at.elapsed() >= POLL_PAUSE_MAX) {
+            let all = self.with_retries(|| self.admin.nodes(self.deadline)).await?;
+            let names = all.into_iter().filter(|node| node.gone).map(|node| node.name);
+            *gone = Some((Instant::now(), names.collect()));
+        }
+        Ok(gone.iter().flat_map(|(_, names)| names).find(|name| nodes.contains(name)).cloned())
     }
 
     /// Makes the planned node both the owner and the preferred owner, so that the partition stays
     /// there.
     async fn hand_over(&self, change: &Move) -> Result<(), MoveError> {
         let mut wait = HAND_OVER_WAIT;
-        let mut ask_at = Instant::now();
+        let began = Instant::now();
+        let mut ask_at = began;
         loop {
             match self.partition(change).await?.owner {
                 Some(owner) if owner == change.owner => return Ok(()),
@@ -130,7 +156,7 @@ impl Mover {
                 }
                 _ => {}
             }
-            sleep(POLL_EVERY).await;
+            sleep(poll_pause(began)).await;
         }
     }
 
@@ -153,25 +179,26 @@ impl Mover {
                     ..ChangeRequest::new(request(self.partition(change).await?)?)
                 },
             };
-            let fault = match with_retries(|| self.admin.change(&attempt, self.deadline)).await? {
-                AdminAnswer::Admitted { operation_id, .. } => {
-                    self.has_changed.set(true);
-                    return Ok(operation_id);
-                }
-                AdminAnswer::Unknown { operation_id } => {
-                    self.has_changed.set(true);
-                    unresolved = Some(attempt);
-                    format!("the outcome is unknown; see `palisade op show {operation_id}`")
-                }
-                AdminAnswer::Refused { reason, message, retry_after_ms, .. } => {
-                    let is_transient =
-                        matches!(reason.as_str(), "epoch_mismatch" | "change_under_way");
-                    if retry_after_ms == 0 && !is_transient {
-                        return Err(MoveError::Refused(message));
+            let fault =
+                match self.with_retries(|| self.admin.change(&attempt, self.deadline)).await? {
+                    AdminAnswer::Admitted { operation_id, .. } => {
+                        self.has_changed.set(true);
+                        return Ok(operation_id);
                     }
-                    message
-                }
-            };
+                    AdminAnswer::Unknown { operation_id } => {
+                        self.has_changed.set(true);
+                        unresolved = Some(attempt);
+                        format!("the outcome is unknown; see `palisade op show {operation_id}`")
+                    }
+                    AdminAnswer::Refused { reason, message, retry_after_ms, .. } => {
+                        let is_transient =
+                            matches!(reason.as_str(), "epoch_mismatch" | "change_under_way");
+                        if retry_after_ms == 0 && !is_transient {
+                            return Err(MoveError::Refused(message));
+                        }
+                        message
+                    }
+                };
             if Instant::now() >= give_up_at {
                 return Err(MoveError::Stuck(fault));
             }
@@ -181,25 +208,34 @@ impl Mover {
 
     async fn partition(&self, change: &Move) -> Result<PartitionEntry, MoveError> {
         let found =
-            with_retries(|| self.admin.partition(&change.stream, change.index, self.deadline));
+            self.with_retries(|| self.admin.partition(&change.stream, change.index, self.deadline));
         found.await?.ok_or_else(|| MoveError::Refused("its stream was deleted".to_owned()))
+    }
+
+    /// Retries a failed request for up to [`FAULT_WAIT`].
+    async fn with_retries<T, F: Future<Output = Result<T, AdminError>>>(
+        &self,
+        request: impl Fn() -> F,
+    ) -> Result<T, MoveError> {
+        let give_up_at = Instant::now() + FAULT_WAIT;
+        loop {
+            let turn = self.requests.acquire().await;
+            let answer = request().await;
+            drop(turn);
+            match answer {
+                Ok(answer) => return Ok(answer),
+                Err(error) if Instant::now() >= give_up_at => {
+                    return Err(MoveError::Stuck(error.to_string()));
+                }
+                Err(_transient) => sleep(POLL_EVERY).await,
+            }
+        }
     }
 }
 
-/// Retries a failed request for up to [`FAULT_WAIT`].
-async fn with_retries<T, F: Future<Output = Result<T, AdminError>>>(
-    request: impl Fn() -> F,
-) -> Result<T, MoveError> {
-    let give_up_at = Instant::now() + FAULT_WAIT;
-    loop {
-        match request().await {
-            Ok(answer) => return Ok(answer),
-            Err(error) if Instant::now() >= give_up_at => {
-                return Err(MoveError::Stuck(error.to_string()));
-            }
-            Err(_transient) => sleep(POLL_EVERY).await,
-        }
-    }
+/// Polls less often the longer a step takes, so that many slow moves do not slow the voters down.
+fn poll_pause(began: Instant) -> Duration {
+    (began.elapsed() / 2).clamp(POLL_EVERY, POLL_PAUSE_MAX)
 }
 
 fn changed_meanwhile() -> MoveError {
