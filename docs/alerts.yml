@@ -190,6 +190,16 @@ groups:
         annotations:
           summary: "This node has saved records that an unclean election dropped."
           action: "`palisade log kept DATA_DIR` lists them. Remove the files once they are saved."
+  - name: palisade-backups
+    rules:
+      # This suits a daily backup. The metric appears with the first backup of all streams.
+      - alert: PalisadeBackupOld
+        expr: min by (job, cluster) (palisade_backup_age_seconds) > 26 * 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The last backup of all streams began more than 26 hours ago."
+          action: "Run `palisade backup create`, and look at the streams that it leaves out."
   - name: palisade-processes
     rules:
       - alert: PalisadeClockOff

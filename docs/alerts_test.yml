@@ -323,3 +323,18 @@ tests:
             value: 1
           - labels: '{alertname="PalisadeCertificateFilesUnusable", job="a"}'
             value: 1
+  - name: only the cluster whose newest backup is old has an alert
+    interval: 1m
+    input_series:
+      - series: 'palisade_backup_age_seconds{job="a", instance="v1"}'
+        values: "100000+60x30"
+      - series: 'palisade_backup_age_seconds{job="b", instance="v1"}'
+        values: "100000+60x30"
+      - series: 'palisade_backup_age_seconds{job="b", instance="v2"}'
+        values: "600+60x30"
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertstate="firing", alertname="PalisadeBackupOld"})
+        eval_time: 10m
+        exp_samples:
+          - labels: '{job="a"}'
+            value: 1

@@ -296,6 +296,8 @@ fn alerts_and_dashboard_use_only_metrics_that_exist() {
         "palisade_certificate_valid_seconds palisade_certificate_files_usable \
          palisade_certificate_renewal_overdue",
     ));
+    // This appears with the first backup, which `backups.rs` checks.
+    known.insert("palisade_backup_age_seconds".to_owned());
     let docs = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/");
 
     for file in ["alerts.yml", "grafana.json"] {

@@ -1,5 +1,6 @@
 //! TLS and access control on clusters of real processes.
 
+mod backups;
 mod certificate_files;
 mod certificates;
 mod clients;

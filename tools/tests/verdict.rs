@@ -197,3 +197,14 @@ fn trim_without_a_quorum_is_refused_or_unknown_as_it_says() {
         code == 3
     });
 }
+
+#[test]
+fn cluster_without_a_node_is_not_ok() {
+    let mut cluster = crate::launch::voter_with_hosts(1);
+
+    let (_, status, _) = attempt(&cluster, "status", "");
+
+    assert!(!status.starts_with("OK") && status.contains("has no node"), "{status}");
+    cluster.start("n1");
+    cluster.until("the finding ends", || !attempt(&cluster, "doctor", "").1.contains("no_nodes"));
+}

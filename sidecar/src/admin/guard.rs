@@ -7,17 +7,17 @@ use axum::response::Response;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use palisade_sidecar_metadata::security::{AccessError, Action, Token};
 
-use super::audit;
 use super::connection::ConnectionState;
 use super::http::SNAPSHOT_PATH;
 use super::server::{Source, problem};
 use super::users::USERS_PATH;
+use super::{audit, backup_record};
 
 /// The middleware. It runs after the request has been buffered.
 pub(super) async fn check(
     State(source): State<Source>,
     ConnectInfo(connection): ConnectInfo<ConnectionState>,
-    request: Request,
+    mut request: Request,
     next: Next,
 ) -> Response {
     let access = source.access();
@@ -37,7 +37,13 @@ pub(super) async fn check(
         (true, Ok(())) => next.run(request).await,
         (true, Err(error)) => refusal(&error),
         (false, allowed) => {
-            let refusal = allowed.err().map(|error| refusal(&error));
+            let refusal = match allowed {
+                Ok(()) => None,
+                Err(_) if backup_record::is_allowed(&source, &permissions, &mut request).await => {
+                    None
+                }
+                Err(error) => Some(refusal(&error)),
+            };
             audit::change(request, next, permissions.who(), connection.address.ip(), refusal).await
         }
     }

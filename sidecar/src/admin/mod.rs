@@ -4,6 +4,7 @@
 //! the bodies of its requests and responses. Every call returns within the caller's deadline.
 
 mod audit;
+mod backup_record;
 mod catalog;
 mod changes;
 mod client;

@@ -85,6 +85,13 @@ pub(crate) fn check_single_replicas<'s>(
     Some(Finding::new("single_copy", what, advice))
 }
 
+/// Reports a cluster that can store nothing. `nodes` counts those that are not retired.
+pub(crate) fn check_node_count(nodes: usize) -> Option<Finding> {
+    let what = "the cluster has no node, so it cannot store records";
+    let advice = "start one with `palisade node run`, or a broker with `palisade-kafka run`";
+    (nodes == 0).then(|| Finding::new("no_nodes", what.to_owned(), advice))
+}
+
 /// Reports the replicas that are offline because of a fault.
 pub(crate) fn check_failed_replicas(failed: &FailedCopies) -> Option<Finding> {
     let first = failed.first.first()?;

@@ -9,8 +9,8 @@ use palisade_sidecar_metadata::state::{Duty, Refusal};
 use palisade_sidecar_metadata::status::Finding;
 
 use super::doctor::{
-    VoterSummary, check_failed_replicas, check_served, check_single_replicas, check_streams,
-    examine,
+    VoterSummary, check_failed_replicas, check_node_count, check_served, check_single_replicas,
+    check_streams, examine,
 };
 use crate::member::context::VoterContext;
 use crate::member::metadata_role::MetadataRole;
@@ -36,6 +36,8 @@ impl MetadataRole {
         findings.extend(voter.peer_findings());
         let listening = [voter.config.listen, voter.config.admin_listen];
         findings.extend(Finding::of_security(voter.name(), &voter.security, listening));
+        let nodes = view.nodes().filter(|node| node.duty != Duty::Retired).count();
+        findings.extend(check_node_count(nodes));
         findings.extend(check_streams(streams));
         // Use the current replica sets, not the stream's setting. A partition may have gained
         // replicas since, or lost some in a recovery.
