@@ -12,6 +12,9 @@ use palisade_sidecar_metadata::host::net;
 use palisade_sidecar_metadata::net::stream::Stream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+#[doc(inline)]
+pub use palisade_sidecar_metadata::net::connection_limit::{ConnectionLimit, ConnectionSlot};
+
 /// A TCP connection. Use it in place of tokio's `TcpStream`.
 #[derive(Debug)]
 pub struct Socket(Stream);

@@ -85,6 +85,7 @@ fn idle_clients_do_not_exhaust_the_descriptors_of_a_node() {
         cluster.metric("n1", "connections_max") == Some(80)
             && cluster.metric("n1", "connections").is_some_and(|open| open <= 80)
     });
+    assert!(cluster.metric("n1", r#"connections_given_way_total{port="data"}"#) > Some(0));
     assert!(node.open_files() < OPEN_FILES as usize);
     assert!(!node.log().contains("Too many open files"), "{}", node.log());
 }

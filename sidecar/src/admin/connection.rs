@@ -5,7 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll, Waker, ready};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use axum::body::Body;
@@ -15,14 +15,15 @@ use axum::middleware::Next;
 use axum::response::Response;
 use axum::serve::{IncomingStream, Listener};
 use bytes::Bytes;
+use futures_util::future::{Fuse, FusedFuture, FutureExt};
 use palisade_sidecar_metadata::host::net;
-use palisade_sidecar_metadata::net::connection_limit::{ConnectionLimit, Evictable, Slot};
+use palisade_sidecar_metadata::net::connection_limit::{ConnectionLimit, ConnectionSlot};
 use palisade_sidecar_metadata::net::refusals::log_refusal;
 use palisade_sidecar_metadata::net::stream::Stream;
 use palisade_sidecar_metadata::rare_warning::RareWarning;
 use palisade_sidecar_metadata::security::{PeerIdentity, Tls};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::time::{Instant, Sleep, sleep, timeout};
+use tokio::time::{Instant, Sleep, sleep};
 
 use super::server::problem;
 use super::source::BoxFuture;
@@ -35,17 +36,13 @@ pub(super) const REQUEST_WITHIN: Duration = Duration::from_secs(5);
 /// The timeout for a response, which exceeds the longest deadline of a change. It is also the idle
 /// timeout after a response.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
-/// How long a connection is safe from eviction: enough to send a request or read a response.
-const EVICTION_GRACE: Duration = Duration::from_millis(250);
-/// How long to wait for a slot before evicting another connection.
-const EVICTION_TIMEOUT: Duration = Duration::from_millis(50);
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// A listener with a connection limit. At the limit, it evicts the longest idle connection.
+/// A listener with a connection limit.
 pub(super) struct LimitedListener {
     listener: net::Listener,
     tls: Option<Tls>,
-    limit: ConnectionLimit<SharedProgress>,
+    limit: ConnectionLimit,
     not_accepted: RareWarning,
     request_within: Duration,
 }
@@ -56,7 +53,7 @@ pub(super) struct Connection {
     state: ConnectionState,
     request_within: Duration,
     end: Pin<Box<Sleep>>,
-    _slot: Slot,
+    eviction: Fuse<BoxFuture<'static, ()>>,
 }
 
 /// The TLS handshake runs on the connection's task and within its deadline, so it delays no other.
@@ -66,25 +63,20 @@ enum Socket {
     Failed,
 }
 
-/// The progress of a connection, shared with its request handlers and with the limiter.
+/// The progress of a connection, shared with its request handlers.
 #[derive(Clone, Debug)]
 pub(super) struct ConnectionState {
     pub(super) address: SocketAddr,
-    progress: Arc<SharedProgress>,
+    progress: Arc<Mutex<Progress>>,
+    slot: Arc<ConnectionSlot>,
 }
-
-#[derive(Debug)]
-struct SharedProgress(Mutex<Progress>);
 
 #[derive(Debug)]
 struct Progress {
     peer: PeerIdentity,
     stage: Stage,
-    since: Instant,
     /// When the connection times out, unless another stage begins first.
     until: Instant,
-    /// Wakes the connection so that it checks `until` again.
-    waker: Option<Waker>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,27 +93,15 @@ impl LimitedListener {
     pub(super) fn new(
         listener: net::Listener,
         tls: Option<Tls>,
-        connections_max: usize,
+        limit: ConnectionLimit,
         request_within: Duration,
     ) -> LimitedListener {
         LimitedListener {
             listener,
             tls,
-            limit: ConnectionLimit::new(connections_max),
+            limit,
             not_accepted: RareWarning::default(),
             request_within,
-        }
-    }
-
-    async fn acquire_slot(&self) -> Slot {
-        loop {
-            if let Some(slot) = self.limit.try_acquire() {
-                return slot;
-            }
-            self.limit.evict(1);
-            if let Ok(slot) = timeout(EVICTION_TIMEOUT, self.limit.acquire()).await {
-                return slot;
-            }
         }
     }
 }
@@ -131,9 +111,13 @@ impl Listener for LimitedListener {
     type Addr = SocketAddr;
 
     async fn accept(&mut self) -> (Connection, SocketAddr) {
-        let (stream, address) = loop {
+        let (stream, address, slot) = loop {
             match self.listener.accept().await {
-                Ok(accepted) => break accepted,
+                // A change can keep its connection busy for seconds, so a new one waits that long.
+                Ok((stream, address)) => match self.limit.admit(self.request_within, sleep).await {
+                    Some(slot) => break (stream, address, slot),
+                    None => continue,
+                },
                 Err(error) if self.not_accepted.is_due() => {
                     tracing::warn!(%error, "the admin port cannot accept connections");
                 }
@@ -141,9 +125,8 @@ impl Listener for LimitedListener {
             }
             sleep(ACCEPT_RETRY_DELAY).await;
         };
-        let slot = self.acquire_slot().await;
-        let state = ConnectionState::new(address, self.request_within);
-        self.limit.track(&state.progress);
+        let eviction = slot.evicted().boxed().fuse();
+        let state = ConnectionState::new(address, slot, self.request_within);
         let request_within = self.request_within;
         let end = Box::pin(sleep(request_within));
         let tls = self.tls.clone();
@@ -151,7 +134,7 @@ impl Listener for LimitedListener {
             let accepted = Stream::accept(stream, tls.as_ref()).await;
             accepted.inspect_err(|error| log_refusal(address, error))
         }));
-        (Connection { socket, state, request_within, end, _slot: slot }, address)
+        (Connection { socket, state, request_within, end, eviction }, address)
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -160,17 +143,10 @@ impl Listener for LimitedListener {
 }
 
 impl ConnectionState {
-    fn new(address: SocketAddr, request_within: Duration) -> ConnectionState {
-        let since = Instant::now();
-        let until = since + request_within;
-        let progress = Progress {
-            peer: PeerIdentity::Plaintext,
-            stage: Stage::Receiving,
-            since,
-            until,
-            waker: None,
-        };
-        ConnectionState { address, progress: Arc::new(SharedProgress(Mutex::new(progress))) }
+    fn new(address: SocketAddr, slot: ConnectionSlot, request_within: Duration) -> ConnectionState {
+        let until = Instant::now() + request_within;
+        let progress = Progress { peer: PeerIdentity::Plaintext, stage: Stage::Receiving, until };
+        ConnectionState { address, progress: Arc::new(Mutex::new(progress)), slot: Arc::new(slot) }
     }
 
     pub(super) fn peer_identity(&self) -> PeerIdentity {
@@ -180,37 +156,13 @@ impl ConnectionState {
     fn enter(&self, stage: Stage, within: Duration) {
         let mut progress = self.lock();
         progress.stage = stage;
-        progress.since = Instant::now();
-        progress.until = progress.since + within;
+        progress.until = Instant::now() + within;
+        self.slot.set_busy(stage == Stage::Handling);
     }
 
     fn lock(&self) -> MutexGuard<'_, Progress> {
-        lock(&self.progress)
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-impl Evictable for SharedProgress {
-    type Time = Instant;
-
-    fn idle_since(&self) -> Option<Instant> {
-        let progress = lock(self);
-        let now = Instant::now();
-        let is_closing = progress.until <= now;
-        let is_idle = progress.stage != Stage::Handling && progress.since + EVICTION_GRACE <= now;
-        (is_idle && !is_closing).then_some(progress.since)
-    }
-
-    fn evict(&self) {
-        let mut progress = lock(self);
-        progress.until = Instant::now();
-        if let Some(waker) = progress.waker.take() {
-            waker.wake();
-        }
-    }
-}
-
-fn lock(progress: &SharedProgress) -> MutexGuard<'_, Progress> {
-    progress.0.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Connected<IncomingStream<'_, LimitedListener>> for ConnectionState {
@@ -250,6 +202,7 @@ impl Connection {
             self.socket = Socket::Failed;
             let stream = accepted?;
             self.state.lock().peer = stream.peer_identity();
+            self.state.slot.touch();
             self.socket = Socket::Open(stream);
         }
         match &mut self.socket {
@@ -258,7 +211,8 @@ impl Connection {
         }
     }
 
-    /// Returns the socket's result if it is ready. Otherwise waits for the connection's deadline.
+    /// Returns the socket's result if it is ready. Otherwise waits for the connection's deadline, or
+    /// for its eviction.
     fn poll_deadline<T>(
         &mut self,
         context: &mut Context<'_>,
@@ -267,11 +221,10 @@ impl Connection {
         if result.is_ready() {
             return result;
         }
-        let until = {
-            let mut progress = self.state.lock();
-            progress.waker = Some(context.waker().clone());
-            progress.until
-        };
+        if self.eviction.is_terminated() || self.eviction.poll_unpin(context).is_ready() {
+            return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
+        }
+        let until = self.state.lock().until;
         if self.end.deadline() != until {
             self.end.as_mut().reset(until);
         }
@@ -307,6 +260,10 @@ impl AsyncWrite for Connection {
     ) -> Poll<io::Result<usize>> {
         let connection = self.get_mut();
         let written = connection.poll_stream(context, |it, context| it.poll_write(context, bytes));
+        if written.is_ready() {
+            // A client that is reading a long response is not idle.
+            connection.state.slot.touch();
+        }
         connection.poll_deadline(context, written)
     }
 
@@ -328,9 +285,11 @@ mod tests {
     use axum::Router;
     use axum::middleware::from_fn;
     use axum::routing::get;
+    use palisade_sidecar_metadata::net::ports::Ports;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::TcpStream;
     use tokio::sync::Barrier;
+    use tokio::time::timeout;
 
     use super::*;
 
@@ -345,7 +304,8 @@ mod tests {
     ) -> SocketAddr {
         let listener = net::Listener::bind(([127, 0, 0, 1], 0).into()).await.unwrap();
         let address = listener.address().unwrap();
-        let limited = LimitedListener::new(listener, None, connections_max, request_within);
+        let limit = Ports::default().add_limit("admin", connections_max);
+        let limited = LimitedListener::new(listener, None, limit, request_within);
         let slow = move || async move {
             barrier.wait().await;
             barrier.wait().await;
@@ -388,6 +348,17 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn request_behind_many_silent_connections_is_answered_soon() {
+        let address = serve(2, DAY, Arc::new(Barrier::new(2))).await;
+        let mut silent = Vec::new();
+        for _ in 0..400 {
+            silent.push(send(address, "").await);
+        }
+
+        assert!(answer_on(ask(address, "/").await).await.ends_with("here"));
+    }
+
+    #[tokio::test]
     async fn connection_that_waits_for_a_response_is_not_evicted() {
         let barrier = Arc::new(Barrier::new(2));
         let address = serve(1, DAY, barrier.clone()).await;
@@ -395,7 +366,7 @@ mod tests {
         barrier.wait().await;
 
         let mut next = ask(address, "/").await;
-        let early = timeout(2 * EVICTION_GRACE, next.read(&mut [0])).await;
+        let early = timeout(Duration::from_millis(500), next.read(&mut [0])).await;
         barrier.wait().await;
 
         assert!(early.is_err(), "{early:?}");

@@ -4,6 +4,7 @@
 use std::fmt::{Display, Write as _};
 use std::time::Duration;
 
+use palisade_sidecar_metadata::net::ports::Ports;
 use palisade_sidecar_metadata::security::Tls;
 use palisade_sidecar_metadata::status::{Consumers, GroupSummary, Job, PolicyShape};
 use palisade_sidecar_metadata::wire::consumers::QueueCounts;
@@ -61,6 +62,17 @@ impl MetricsText {
             let offset = format_args!("{sign}{}", seconds(ahead_ms.unsigned_abs()));
             self.gauge("clock_offset_seconds", help, offset);
         }
+    }
+
+    /// Writes how many connections each port has closed and refused.
+    pub(crate) fn ports(&mut self, ports: &Ports) {
+        let labelled = |(port, count): (&str, u64)| ([port.to_owned()], count);
+        let evicted = ports.evicted().into_iter().map(labelled);
+        let help = "Idle connections closed at the connection limit, or after ten minutes";
+        self.counters("connections_given_way_total", help, ["port"], evicted);
+        let refused = ports.refused().into_iter().map(labelled);
+        let help = "Connections refused at the connection limit";
+        self.counters("connections_refused_total", help, ["port"], refused);
     }
 
     /// Writes one gauge sample for each value of a label.
@@ -265,6 +277,7 @@ pub(super) fn of_certificate(tls: &Tls, text: &mut MetricsText) {
 
 /// Writes a voter's metrics about the nodes and their replicas.
 pub(super) fn of_health(role: &MetadataRole, text: &mut MetricsText) {
+    text.ports(role.ports());
     let health = role.health();
     let view = health.view();
     let gone = view.nodes().map(|node| (node.name.clone(), u8::from(health.is_missing(node))));

@@ -73,7 +73,8 @@ impl AdminServer {
             };
             let connections_max = Descriptors::of_process().for_admin(CONNECTIONS_MAX);
             let tls = source.access().security().tls().cloned();
-            let limited = LimitedListener::new(listener, tls, connections_max, REQUEST_WITHIN);
+            let limit = source.ports().add_limit("admin", connections_max);
+            let limited = LimitedListener::new(listener, tls, limit, REQUEST_WITHIN);
             let service =
                 router(source, address).into_make_service_with_connect_info::<ConnectionState>();
             let serving = axum::serve(limited, service).with_graceful_shutdown(stopped);

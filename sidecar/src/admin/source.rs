@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use hyper::StatusCode;
 use hyper::header::HeaderValue;
+use palisade_sidecar_metadata::net::ports::Ports;
 use palisade_sidecar_metadata::security::Access;
 use palisade_sidecar_metadata::state::{Refusal, View};
 use palisade_sidecar_metadata::status::Consumers;
@@ -103,6 +104,9 @@ pub trait AdminSource: Send + Sync + std::fmt::Debug + 'static {
 
     /// Returns the answers of the three `/ready/...` routes.
     fn readiness(&self) -> Readiness;
+
+    /// Returns the connection limits of this process's ports.
+    fn ports(&self) -> &Ports;
 
     /// Returns this process's voter, or `None` on a node.
     fn role(&self) -> Option<&MetadataRole> {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use palisade_engine::io::clock::Clock;
 use palisade_sidecar_metadata::host::clock::HostClock;
+use palisade_sidecar_metadata::net::ports::Ports;
 use palisade_sidecar_metadata::security::Access;
 use palisade_sidecar_metadata::state::{
     Command, DEFAULTS_LAYOUT, Done, NodeId, OperationId, Outcome, Refusal, SafeguardCommand,
@@ -70,6 +71,10 @@ impl AdminSource for VoterAdmin {
 
     fn role(&self) -> Option<&MetadataRole> {
         Some(&self.role)
+    }
+
+    fn ports(&self) -> &Ports {
+        self.role.ports()
     }
 
     fn change(&self, request: ChangeRequest, deadline: Duration) -> BoxFuture<'_, AdminAnswer> {

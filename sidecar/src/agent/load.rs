@@ -66,7 +66,7 @@ impl LoadMeter {
         let partitions = engine.partitions();
         let connections_max =
             Descriptors::of_process().for_clients(partitions.len(), CONNECTIONS_MAX);
-        connections.limit_clients(connections_max);
+        connections.clients.set_limit(connections_max);
         let (disk_bytes, disk_free_bytes) =
             match host::files().space(&context.config().data_directory) {
                 Ok(disk) => (disk.total_bytes, disk.available_bytes),
@@ -93,7 +93,7 @@ impl LoadMeter {
         *lock(&self.latest) = NodeLoad {
             append_bytes_per_s: window.rates.appended,
             read_bytes_per_s: window.rates.read,
-            connections: count(connections.clients()),
+            connections: count(connections.clients.open()),
             connections_max: count(connections_max),
             stored_bytes: partitions.iter().map(|partition| partition.segment_bytes).sum(),
             disk_bytes,

@@ -396,6 +396,17 @@ impl NodeAgent {
         Descriptors::of_process().for_embedder()
     }
 
+    /// Returns a limit of `connections_max` for the program's own port, with the node's rule for
+    /// idle connections. The metrics and `palisade doctor` report on it under the name `port`.
+    #[must_use]
+    pub fn limit_connections(
+        &self,
+        port: &'static str,
+        connections_max: usize,
+    ) -> crate::net::ConnectionLimit {
+        self.running.node.health.ports().add_limit(port, connections_max)
+    }
+
     /// Returns the data directory, as it was configured.
     #[must_use]
     pub fn data_directory(&self) -> &std::path::Path {
@@ -560,7 +571,8 @@ async fn close(node: &Components) -> StopReport {
     node.consumers.close();
     let released = node.assignments.released();
     let Some(engine) = node.context.engine() else { return StopReport::default() };
-    let answered = tokio::time::timeout(RESPONSE_DRAIN_TIMEOUT, node.connections.clients_closed());
+    let answered =
+        tokio::time::timeout(RESPONSE_DRAIN_TIMEOUT, node.connections.clients.all_closed());
     if answered.await.is_err() {
         tracing::warn!("closing the engine while clients are still waiting for responses");
     }

@@ -63,15 +63,16 @@ impl Components {
         lookups: OwnerLookups,
     ) -> Components {
         let consumers = Arc::<ConsumerHost>::default();
+        let health = Arc::<Health>::default();
         Components {
             context: Arc::new(context),
             session: Arc::default(),
             quorum: Arc::default(),
             assignments: Arc::new(Assignments::new(restoring)),
             peers: Arc::default(),
-            connections: Arc::new(DataConnections::new(Descriptors::of_process())),
+            connections: Arc::new(DataConnections::new(health.ports(), Descriptors::of_process())),
             load: Arc::default(),
-            health: Arc::default(),
+            health,
             routes: consumers.routes.clone(),
             consumers,
             users,

@@ -55,6 +55,9 @@ const PROBE_AFTER: Duration = Duration::from_millis(500);
 const SILENT_AFTER: Duration = Duration::from_secs(1);
 /// After this much silence the connection is closed. The next request opens a new one.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(5);
+/// The interval of probes on a connection that must stay open. A node closes a connection after
+/// ten idle minutes.
+const KEEP_ALIVE_EVERY: Duration = Duration::from_mins(4);
 /// The request number for requests whose response is ignored.
 const UNTRACKED: u64 = 0;
 
@@ -187,6 +190,9 @@ impl Connection {
         let (outgoing, queue) = mpsc::channel(limits.requests_max.max(1) + 1);
         let mut tasks = JoinSet::new();
         tasks.spawn(write_requests(writer, queue, table.clone()).boxed());
+        if listed.is_some() {
+            tasks.spawn(keep_alive(outgoing.clone()).boxed());
+        }
         tasks.spawn(read_answers(FrameReader::new(reader), table.clone(), listed).boxed());
         tasks.spawn(watch_for_silence(outgoing.clone(), table.clone()).boxed());
         Ok(Connection {
@@ -500,8 +506,6 @@ fn split_answer(frame: Bytes) -> Result<(u64, Reply, Payload), WireError> {
 
 /// Distinguishes a dead node from one that has nothing to send yet, as during a long poll.
 async fn watch_for_silence(outgoing: mpsc::Sender<[Bytes; 2]>, table: Arc<RequestTable>) {
-    // No stream has this id, so the node refuses the request at once.
-    let probe = Request::Watermarks(PartitionKey { stream: 0, index: 0 });
     let mut ticks = interval(PROBE_AFTER / 2);
     let mut is_probed = false;
     while let Some(silence) = table.silence() {
@@ -512,10 +516,25 @@ async fn watch_for_silence(outgoing: mpsc::Sender<[Bytes; 2]>, table: Arc<Reques
             is_probed = false;
         } else if !is_probed {
             // If the queue is full, the node is not reading the earlier requests either.
-            is_probed = outgoing.try_send([head(UNTRACKED, &probe), Bytes::new()]).is_ok();
+            is_probed = outgoing.try_send(probe()).is_ok();
         }
         ticks.tick().await;
     }
+}
+
+/// Keeps a connection open, so that an idle client still learns of new nodes.
+async fn keep_alive(outgoing: mpsc::Sender<[Bytes; 2]>) {
+    loop {
+        tokio::time::sleep(KEEP_ALIVE_EVERY).await;
+        if outgoing.send(probe()).await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Returns a request that the node refuses at once, because no stream has this id.
+fn probe() -> [Bytes; 2] {
+    [head(UNTRACKED, &Request::Watermarks(PartitionKey { stream: 0, index: 0 })), Bytes::new()]
 }
 
 #[cfg(test)]

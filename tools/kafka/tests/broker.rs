@@ -26,10 +26,20 @@ impl Broker {
 
     /// Starts on the data directory `data` in `directory`.
     pub(crate) fn start_in(directory: TempDir, flags: &[&str]) -> Broker {
+        Broker::launch(Command::new(env!("CARGO_BIN_EXE_palisade-kafka")), directory, flags)
+    }
+
+    pub(crate) fn start_with_open_files(open_files: u32) -> Broker {
+        let mut command = Command::new("prlimit");
+        command.args([&format!("--nofile={open_files}"), env!("CARGO_BIN_EXE_palisade-kafka")]);
+        let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+        Broker::launch(command, directory, &["--shards", "1"])
+    }
+
+    fn launch(mut command: Command, directory: TempDir, flags: &[&str]) -> Broker {
         // These ports must be free again after a restart, so they get an address of their own.
         let host = private_host();
         let [voter, data_address, admin] = [7101, 7102, 7103].map(|port| format!("{host}:{port}"));
-        let mut command = Command::new(env!("CARGO_BIN_EXE_palisade-kafka"));
         command.env_clear().args(["--json", "--unpinned", "--ends-with-parent"]).args(flags);
         command.arg("--data-dir").arg(directory.path().join("data")).args([
             "--voter-listen",

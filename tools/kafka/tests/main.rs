@@ -7,6 +7,7 @@ mod admin;
 mod bad_input;
 mod broker;
 mod client;
+mod connections;
 mod current;
 mod expiry;
 mod fetch_sessions;

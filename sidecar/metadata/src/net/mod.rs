@@ -7,6 +7,7 @@ pub mod connection_limit;
 pub mod descriptors;
 pub(crate) mod drain;
 pub mod handshakes;
+pub mod ports;
 pub mod refusals;
 pub mod stream;
 #[cfg_attr(not(feature = "tls"), path = "tls_disabled.rs")]

@@ -40,17 +40,9 @@ pub(crate) fn write(node: &Components, text: &mut MetricsText) {
     let load = node.load.latest();
     text.gauge("connections", "Open client connections", load.connections);
     text.gauge("connections_max", "Limit on client connections", load.connections_max);
-    let given_way = node.connections.evicted();
-    let help = "Idle connections evicted at the connection limit";
-    text.counter("connections_given_way_total", help, given_way);
+    text.ports(node.health.ports());
     let help = "Client requests that reached another shard than their partition's";
     text.counter("requests_forwarded_total", help, node.connections.forwarded());
-    let refused = node.connections.refused();
-    text.counter(
-        "connections_refused_total",
-        "Connections refused at the connection limit",
-        refused,
-    );
     text.gauge("stored_bytes", "Bytes of segments on disk", load.stored_bytes);
     text.gauge("disk_size_bytes", "Size of the data directory's file system", load.disk_bytes);
     text.gauge("disk_free_bytes", "Free space on that file system", load.disk_free_bytes);

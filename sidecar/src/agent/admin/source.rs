@@ -10,6 +10,7 @@ use palisade_engine::Engine;
 use palisade_engine::cluster::LeaseState;
 use palisade_engine::status::PartitionStatus;
 use palisade_sidecar_metadata::host::HashSet;
+use palisade_sidecar_metadata::net::ports::Ports;
 use palisade_sidecar_metadata::security::Access;
 use palisade_sidecar_metadata::state::{Duty, Refusal, View};
 use palisade_sidecar_metadata::status::node::NodeStatus;
@@ -188,6 +189,10 @@ impl AdminSource for NodeAdmin {
 
     fn engine(&self) -> Option<Engine> {
         self.node.context.engine().cloned()
+    }
+
+    fn ports(&self) -> &Ports {
+        self.node.health.ports()
     }
 
     fn own_findings(&self) -> Vec<Finding> {

@@ -3,10 +3,10 @@
 
 use std::convert::Infallible;
 use std::rc::Rc;
-use std::sync::Arc;
 
 use palisade_engine::io::ByteStream;
 use palisade_engine::io::transport::{Connection, DetachedConnection};
+use palisade_sidecar_metadata::net::connection_limit::ConnectionSlot;
 use palisade_sidecar_metadata::security::Caller;
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::wire::data::head_as;
@@ -16,7 +16,6 @@ use palisade_sidecar_metadata::wire::encoded::ResponseV11;
 use palisade_sidecar_metadata::wire::version::{VERSION_10, VERSION_11};
 use tokio::sync::{Notify, mpsc};
 
-use super::connections::Admitted;
 use super::requests::{Requests, RequestsEnd};
 use super::responses::{REQUESTS_IN_FLIGHT_MAX, Responses};
 use super::server::ConnectionError;
@@ -27,7 +26,7 @@ use super::shard_port::ShardPort;
 pub(super) struct Client {
     /// The slot is held until the last response is sent, because a stopping node waits for all
     /// slots.
-    pub(super) admitted: Arc<Admitted>,
+    pub(super) admitted: ConnectionSlot,
     pub(super) caller: Caller,
 }
 

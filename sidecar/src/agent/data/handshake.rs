@@ -1,13 +1,13 @@
 //! The start of a connection to the data port: TLS, and the first frames, which say whether a
 //! client or another node has connected. Nothing is served before the peer is authenticated.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use palisade_engine::cluster::{LinkError, is_hello};
 use palisade_engine::io::tls::SecureConnection;
 use palisade_engine::io::transport::{Connection, TransportError};
+use palisade_sidecar_metadata::net::connection_limit::{ConnectionLimit, ConnectionSlot};
 use palisade_sidecar_metadata::net::refusals::log_refusal;
 use palisade_sidecar_metadata::security::Caller;
 use palisade_sidecar_metadata::wire::data::{Request, Response, head, split};
@@ -18,26 +18,19 @@ use palisade_sidecar_metadata::wire::port::Port;
 use palisade_sidecar_metadata::wire::users::Login;
 use palisade_sidecar_metadata::wire::version::{NEWEST_VERSION, VERSION_10, VERSION_13};
 use palisade_sidecar_metadata::wire::{WireError, decode_as};
-use tokio::sync::Semaphore;
 
 use super::client_session::Client;
-use super::connections::{Admitted, Stage};
 use super::member_requests::MemberRequest;
 use super::server::{ConnectionError, DataService};
 use super::shard_port::ShardPort;
 use crate::agent::directory::rollback;
-
-/// The most replication connections from other nodes. Clients do not count against this limit.
-pub(super) const LINKS_MAX: usize = 4_096;
 
 /// The time for TLS and the hello together.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct Handshake<'a> {
     pub(super) port: &'a ShardPort,
-    /// The slots for replication connections.
-    pub(super) links: &'a Semaphore,
-    pub(super) slot: Arc<Admitted>,
+    pub(super) slot: ConnectionSlot,
 }
 
 /// A connection whose hello has arrived.
@@ -53,7 +46,7 @@ impl Handshake<'_> {
         self,
         connection: C,
     ) -> Result<Option<(SecureConnection<C>, Client)>, ConnectionError> {
-        let Handshake { port, links, slot } = self;
+        let Handshake { port, slot } = self;
         let service = &port.service;
         let runtime = &port.runtime;
         let Opened { connection, token, hello } = tokio::select! {
@@ -64,7 +57,7 @@ impl Handshake<'_> {
         };
         if is_hello(&hello) {
             drop(slot);
-            return serve_replica(port, links, connection, hello).await.map(|()| None);
+            return serve_replica(port, connection, hello).await.map(|()| None);
         }
         if let Ok(PeerRequest::Compare { from, .. }) = decode_as(VERSION_10, &hello) {
             // A false comparison would make this node give up its replicas.
@@ -92,7 +85,11 @@ impl Handshake<'_> {
         }
         let caller = service.access.authenticate(&connection.peer_identity(), token.as_deref());
         let client = match caller {
-            Ok(caller) => admit(port, caller).await,
+            Ok(caller) => tokio::select! {
+                biased;
+                client = admit(port, caller) => client,
+                () = slot.evicted() => return Ok(None),
+            },
             Err(error) => Err(unauthenticated(&connection, &error)),
         };
         drop(slot);
@@ -135,12 +132,12 @@ async fn receive_small(connection: &impl Connection) -> Result<Bytes, Connection
 
 async fn serve_replica<C: Connection>(
     port: &ShardPort,
-    links: &Semaphore,
     connection: SecureConnection<C>,
     hello: Bytes,
 ) -> Result<(), ConnectionError> {
-    let Ok(_slot) = links.try_acquire() else {
-        return Err(ConnectionError::Refused(HelloRefusal::TooMany { connections: LINKS_MAX }));
+    let links = &port.service.connections.links;
+    let Some(_slot) = links.reserve() else {
+        return Err(ConnectionError::Refused(HelloRefusal::TooMany { connections: links.limit() }));
     };
     let served = port.engine.replica_port().serve(port.runtime.clone(), connection, hello).await;
     if let Err(LinkError::NotAMember { address, source }) = &served {
@@ -150,9 +147,10 @@ async fn serve_replica<C: Connection>(
 }
 
 async fn admit(port: &ShardPort, caller: Caller) -> Result<Client, HelloRefusal> {
-    let connections = &port.service.connections;
-    let admitted = connections.admit(Stage::Client, &*port.runtime).await;
-    let is_full = HelloRefusal::TooMany { connections: connections.clients_max() };
+    let clients = &port.service.connections.clients;
+    let sleep = |pause| port.runtime.sleep(pause);
+    let admitted = clients.admit(ConnectionLimit::ADMIT_WITHIN, sleep).await;
+    let is_full = HelloRefusal::TooMany { connections: clients.limit() };
     Ok(Client { admitted: admitted.ok_or(is_full)?, caller })
 }
 

@@ -12,6 +12,7 @@ use palisade_engine::io::ByteStream;
 use palisade_engine::io::runtime::LocalFuture;
 use palisade_engine::io::transport::{Connection, FRAME_BYTES_MAX};
 use palisade_engine::{BATCH_BYTES_MAX, Encoding, Partition, RecordBatch};
+use palisade_sidecar_metadata::net::connection_limit::ConnectionSlot;
 use palisade_sidecar_metadata::security::{AUDIT_TARGET, Action, Caller};
 use palisade_sidecar_metadata::state::{GROUPS_SUFFIX, StreamRole, TRANSACTIONS_STREAM};
 use palisade_sidecar_metadata::wire::consumers::{ConsumerCall, ConsumerRequest, QueueCall};
@@ -34,7 +35,6 @@ use palisade_sidecar_metadata::wire::version::{
 use palisade_sidecar_metadata::wire::{WireError, decode_as};
 use tokio::sync::{Mutex, Notify, OwnedSemaphorePermit, Semaphore};
 
-use super::connections::Admitted;
 use super::convert::{batch_refused, options_of};
 use super::outbox::{Batches, Ticket};
 use super::responses::{Pending, REQUESTS_IN_FLIGHT_MAX, Responses};
@@ -101,7 +101,7 @@ impl<'a, C: Connection> Requests<'a, C> {
     /// request is still to come.
     pub(super) async fn receive(
         mut self,
-        admitted: &Admitted,
+        admitted: &ConnectionSlot,
         watch_nodes: &Notify,
         mut may_attach: bool,
     ) -> Result<RequestsEnd, ConnectionError> {
@@ -112,7 +112,7 @@ impl<'a, C: Connection> Requests<'a, C> {
             };
             let (frame, unread_bytes) = self.read_frame(length_of(&length)).await?;
             if self.stream.buffered_bytes() == 0 {
-                self.port.service.connections.touch(admitted);
+                admitted.touch();
             }
             let is_first = std::mem::take(&mut may_attach);
             if frame.first() == Some(&VERSION_10) {

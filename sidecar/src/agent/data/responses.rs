@@ -13,12 +13,12 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use palisade_engine::io::runtime::LocalFuture;
 use palisade_engine::io::transport::Connection;
 use palisade_engine::{Append, AppendOptions, AppendQueue, Partition, RecordBatch};
+use palisade_sidecar_metadata::net::connection_limit::ConnectionSlot;
 use palisade_sidecar_metadata::wire::data::Response;
 use palisade_sidecar_metadata::wire::encoded::Reply;
 use tokio::sync::Notify;
 use tokio::task::unconstrained;
 
-use super::connections::Admitted;
 use super::convert::{append_failed, appended};
 use super::outbox::{Batches, Outbox, Ticket};
 use super::server::ConnectionError;
@@ -62,7 +62,7 @@ impl Future for Pending {
 /// Nothing wakes [`send`](Self::send) for a new request, so one task must poll it after the futures
 /// that add requests.
 pub(super) struct Responses<'a> {
-    admitted: &'a Admitted,
+    admitted: &'a ConnectionSlot,
     pending: RefCell<FuturesUnordered<Pending>>,
     /// The appends of the first wire version, and those of later ones. A token is a request's
     /// number.
@@ -73,7 +73,7 @@ pub(super) struct Responses<'a> {
 }
 
 impl<'a> Responses<'a> {
-    pub(super) fn new(admitted: &'a Admitted) -> Responses<'a> {
+    pub(super) fn new(admitted: &'a ConnectionSlot) -> Responses<'a> {
         let (pending, appends, outbox, in_flight, sent) = Default::default();
         Responses { admitted, pending, appends, outbox, in_flight, sent }
     }

@@ -15,16 +15,17 @@ use palisade_engine::io::transport::{
 };
 use palisade_engine::io::{Environment, ShardMain};
 use palisade_engine::{Engine, ShardIndex};
+use palisade_sidecar_metadata::net::connection_limit::{ConnectionLimit, ConnectionSlot};
 use palisade_sidecar_metadata::rare_warning::RareWarning;
 use palisade_sidecar_metadata::security::Access;
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::wire::WireError;
 use palisade_sidecar_metadata::wire::hello::HelloRefusal;
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot};
 
 use super::client_session::{ClientSession, Handover};
-use super::connections::{Admitted, DataConnections, Stage};
-use super::handshake::{Handshake, LINKS_MAX};
+use super::connections::DataConnections;
+use super::handshake::Handshake;
 use super::owner_lookup::OwnerLookups;
 use super::shard_port::ShardPort;
 use crate::agent::assignments::state::Assignments;
@@ -67,17 +68,12 @@ pub(crate) struct DataPort {
     engine: Engine,
     shard: ShardIndex,
     inbox: mpsc::UnboundedReceiver<Handover>,
-    shards: Arc<Shards>,
+    inboxes: Inboxes,
     socket: ListeningSocket,
 }
 
-/// What the data port's tasks share.
-#[derive(Debug)]
-struct Shards {
-    inboxes: Vec<mpsc::UnboundedSender<Handover>>,
-    /// The slots for replication connections from other nodes.
-    links: Semaphore,
-}
+/// Each shard's inbox for the connections that move there.
+type Inboxes = Arc<[mpsc::UnboundedSender<Handover>]>;
 
 /// How a shard gets the listening socket.
 #[derive(Debug)]
@@ -93,7 +89,7 @@ enum ListeningSocket {
 /// What the connections of one shard share until their handshake is over.
 struct Acceptor {
     port: Rc<ShardPort>,
-    shards: Arc<Shards>,
+    inboxes: Inboxes,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -118,7 +114,7 @@ impl DataPort {
     ) -> Vec<DataPort> {
         let (senders, inboxes): (Vec<_>, Vec<_>) =
             (0..engine.shards()).map(|_| mpsc::unbounded_channel()).unzip();
-        let shards = Arc::new(Shards { inboxes: senders, links: Semaphore::new(LINKS_MAX) });
+        let senders = Inboxes::from(senders);
         let (others, receivers): (Vec<_>, Vec<_>) =
             (1..engine.shards()).map(|_| oneshot::channel()).unzip();
         let sockets = std::iter::once(ListeningSocket::Bind { started, others })
@@ -128,7 +124,7 @@ impl DataPort {
             engine: engine.clone(),
             shard: ShardIndex(shard),
             inbox,
-            shards: shards.clone(),
+            inboxes: senders.clone(),
             socket,
         };
         inboxes.into_iter().zip(sockets).enumerate().map(port).collect()
@@ -144,7 +140,7 @@ impl ShardMain for DataPort {
         let Environment { transport, runtime, .. } = environment;
         let port = Rc::new(ShardPort::new(self.service, self.engine, self.shard, runtime));
         let accepting = async {
-            let acceptor = Rc::new(Acceptor { port: port.clone(), shards: self.shards });
+            let acceptor = Rc::new(Acceptor { port: port.clone(), inboxes: self.inboxes });
             let address = port.service.context.config().listen;
             if let Some(listener) = self.socket.open(&transport, address).await {
                 acceptor.accept(listener).await;
@@ -202,7 +198,7 @@ impl Acceptor {
     async fn accept<L: Listener>(self: Rc<Self>, listener: L) {
         let connections = &self.port.service.connections;
         let runtime = &self.port.runtime;
-        let burst_max = (connections.handshakes_max() / 2).div_ceil(self.shards.inboxes.len());
+        let burst_max = (connections.handshakes.limit() / 2).div_ceil(self.inboxes.len());
         let mut stopping = self.port.service.context.lifecycle().watch_stop();
         let not_accepted = RareWarning::default();
         for attempt in 1usize.. {
@@ -229,14 +225,15 @@ impl Acceptor {
                     }
                     // The usual cause is that something else in the process has used up the
                     // descriptors.
-                    connections.evict_client();
+                    connections.clients.evict_idlest(1);
                     runtime.sleep(ACCEPT_PAUSE).await;
                     continue;
                 }
             };
             // The connection gets its slot before the next `accept`. A burst of connections then
             // waits in the kernel's backlog, where it uses no file descriptors.
-            match connections.admit(Stage::Handshake, &**runtime).await {
+            let sleep = |pause| runtime.sleep(pause);
+            match connections.handshakes.admit(ConnectionLimit::ADMIT_WITHIN, sleep).await {
                 Some(handshake) => {
                     let serving = self.clone().serve(connection.clone(), handshake);
                     runtime.spawn(Box::pin(close_after(connection, serving)));
@@ -249,16 +246,16 @@ impl Acceptor {
     async fn serve<C: Connection>(
         self: Rc<Self>,
         connection: C,
-        handshake: Arc<Admitted>,
+        handshake: ConnectionSlot,
     ) -> Result<(), ConnectionError> {
         let mut stopping = self.port.service.context.lifecycle().watch_stop();
-        let greeting = Handshake { port: &self.port, links: &self.shards.links, slot: handshake };
+        let greeting = Handshake { port: &self.port, slot: handshake };
         let client = tokio::select! {
             client = greeting.run(connection) => client?,
             () = raised(&mut stopping) => None,
         };
         let Some((connection, client)) = client else { return Ok(()) };
-        ClientSession::new(connection, self.port.clone(), client).serve(&self.shards.inboxes).await
+        ClientSession::new(connection, self.port.clone(), client).serve(&self.inboxes).await
     }
 }
 

@@ -78,6 +78,7 @@ pub(crate) async fn run(monitor: HealthMonitor) {
         () = keep_reporting(&monitor) => {}
         () = keep_checking_stalls(&monitor) => {}
         () = keep_probing(&monitor) => {}
+        never = monitor.health.ports().close_idle_connections() => match never {},
         () = prober::run(&monitor.context, &monitor.health, &monitor.peers) => {}
         () = keep_examining_files(&monitor) => {}
         () = keep_watching_transactions(&monitor) => {}
@@ -152,6 +153,7 @@ fn measure(
             )
             .into_iter()
             .chain(blocked_port)
+            .chain(monitor.health.ports().findings(name))
             .chain(monitor.consumers.findings())
             .chain(held_back)
             .chain(findings::check_unclaimed(&monitor.context, &monitor.assignments.unclaimed()))

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 use std::time::Duration;
 
 use palisade_engine::io::clock::Clock;
+use palisade_sidecar_metadata::net::ports::Ports;
 use palisade_sidecar_metadata::status::Finding;
 use palisade_sidecar_metadata::wire::session::health::HealthReport;
 use tokio::sync::{Notify, watch};
@@ -29,6 +30,7 @@ pub(crate) struct Health {
     disk: DiskWatch,
     reachability: Reachability,
     client_ports: ClientPorts,
+    ports: Ports,
     /// Whether the run before this one has ended without a graceful stop.
     follows_crash: AtomicBool,
     held_back: Mutex<HeldBack>,
@@ -80,6 +82,11 @@ impl Health {
 
     pub(crate) fn client_ports(&self) -> &ClientPorts {
         &self.client_ports
+    }
+
+    /// The connection limits of the node's ports, and of the program's.
+    pub(crate) fn ports(&self) -> &Ports {
+        &self.ports
     }
 
     pub(super) fn follows_crash(&self) -> bool {

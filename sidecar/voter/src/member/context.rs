@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use palisade_sidecar_metadata::millis::millis;
+use palisade_sidecar_metadata::net::ports::Ports;
 use palisade_sidecar_metadata::security::Security;
 use palisade_sidecar_metadata::state::{NodeId, Refusal};
 use palisade_sidecar_metadata::status::{Answer, VoterHint};
@@ -64,6 +65,7 @@ pub(crate) struct VoterContext {
     pub(super) last_seen: LastSeen,
     pub(super) health_reports: HealthBoard,
     pub(super) stats: Stats,
+    pub(super) ports: Ports,
 }
 
 /// Where a proposal is sent now, or why it cannot be sent.

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use palisade_sidecar_metadata::host::net::{Listener, Socket};
+use palisade_sidecar_metadata::net::connection_limit::{ConnectionLimit, ConnectionSlot};
 use palisade_sidecar_metadata::net::descriptors::Descriptors;
-use palisade_sidecar_metadata::net::handshakes::{PendingHandshake, PendingHandshakes};
+use palisade_sidecar_metadata::net::handshakes::serve_handshake;
 use palisade_sidecar_metadata::net::refusals::log_refusal;
 use palisade_sidecar_metadata::net::stream::Stream;
 use palisade_sidecar_metadata::rare_warning::RareWarning;
@@ -17,7 +18,6 @@ use palisade_sidecar_metadata::wire::hello::{self, SESSION_MAGIC};
 use palisade_sidecar_metadata::wire::port::{Port, http_refusal, send_and_drain};
 use palisade_sidecar_metadata::wire::{WIRE_VERSION, data, frame};
 use tokio::io::AsyncReadExt as _;
-use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -42,9 +42,9 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Accepts connections until the task is aborted.
 pub(super) async fn run_listener(voter: Arc<VoterContext>, listener: Listener) {
-    let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    let mut handshakes =
-        PendingHandshakes::new(Descriptors::of_process().for_handshakes(PENDING_HANDSHAKES_MAX));
+    let slots = voter.ports.add_limit("voter", CONNECTIONS_MAX);
+    let handshakes_max = Descriptors::of_process().for_handshakes(PENDING_HANDSHAKES_MAX);
+    let handshakes = voter.ports.add_limit("voter", handshakes_max);
     let mut connections = JoinSet::new();
     let not_accepted = RareWarning::default();
     loop {
@@ -60,15 +60,13 @@ pub(super) async fn run_listener(voter: Arc<VoterContext>, listener: Listener) {
             }
         };
         let voter = Arc::clone(&voter);
-        let slots = Arc::clone(&slots);
-        handshakes.serve(&mut connections, |handshake| async move {
+        let slots = slots.clone();
+        serve_handshake(&handshakes, &mut connections, |handshake| async move {
             if let Err(error) = serve(&voter, stream, from, handshake, &slots).await {
                 tracing::debug!(%from, %error, "a connection ended");
             }
-        });
-        // Before the next accept, let this connection read its first bytes and let an evicted
-        // connection close.
-        tokio::task::yield_now().await;
+        })
+        .await;
     }
 }
 
@@ -76,8 +74,8 @@ async fn serve(
     voter: &Arc<VoterContext>,
     socket: Socket,
     from: SocketAddr,
-    handshake: PendingHandshake,
-    slots: &Semaphore,
+    handshake: ConnectionSlot,
+    slots: &ConnectionLimit,
 ) -> Result<(), FrameError> {
     let accepting = timeout(HANDSHAKE_TIMEOUT, Stream::accept(socket, voter.security.tls()));
     let Ok(accepted) = accepting.await else { return Ok(()) };
@@ -128,8 +126,8 @@ async fn reject_wrong_port(
 async fn serve_voter(
     voter: &Arc<VoterContext>,
     (mut stream, from): (Stream, SocketAddr),
-    handshake: PendingHandshake,
-    slots: &Semaphore,
+    handshake: ConnectionSlot,
+    slots: &ConnectionLimit,
 ) -> Result<(), FrameError> {
     let Ok(hello) = timeout(HELLO_TIMEOUT, read_hello(&mut stream)).await else { return Ok(()) };
     let caller = match hello? {
@@ -152,14 +150,20 @@ async fn serve_voter(
         return Ok(());
     }
     drop(handshake);
-    let Ok(_slot) = slots.try_acquire() else { return Ok(()) };
+    let Some(slot) = slots.admit(ConnectionLimit::ADMIT_WITHIN, sleep).await else { return Ok(()) };
     loop {
-        let request = read_frame(&mut stream, FRAME_BYTES_MAX).await?;
+        let request = tokio::select! {
+            biased;
+            request = read_frame(&mut stream, FRAME_BYTES_MAX) => request?,
+            () = slot.evicted() => return Ok(()),
+        };
+        slot.set_busy(true);
         if !is_served(voter, &caller, &request) {
             return Ok(());
         }
         let response = answer_to(voter, &caller, request).await;
         write_frame(&mut stream, &response).await?;
+        slot.set_busy(false);
     }
 }
 

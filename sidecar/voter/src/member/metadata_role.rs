@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use palisade_sidecar_metadata::host::net::Listener;
+use palisade_sidecar_metadata::net::ports::Ports;
 use palisade_sidecar_metadata::security::Security;
 use palisade_sidecar_metadata::state::{
     AnyProposal, Command, Configuration, Creation, DIRECTORIES_LAYOUT, DirectoryCommand,
@@ -340,6 +341,12 @@ impl MetadataRole {
     #[doc(hidden)]
     pub fn security(&self) -> &Security {
         &self.voter.security
+    }
+
+    /// Returns the connection limits of this voter's ports.
+    #[must_use]
+    pub fn ports(&self) -> &Ports {
+        &self.voter.ports
     }
 
     #[doc(hidden)]

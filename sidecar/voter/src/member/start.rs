@@ -12,6 +12,7 @@ use openraft::{Config, SnapshotPolicy};
 use palisade_sidecar_metadata::host::net::Listener;
 use palisade_sidecar_metadata::host::task::spawn_blocking;
 use palisade_sidecar_metadata::millis::millis;
+use palisade_sidecar_metadata::net::ports::Ports;
 use palisade_sidecar_metadata::state::name::{check_address, check_node_name};
 use palisade_sidecar_metadata::wire::connector::Connector;
 use socket2::{SockRef, TcpKeepalive};
@@ -132,6 +133,7 @@ async fn open_and_spawn(
         last_seen: LastSeen::default(),
         health_reports: HealthBoard::default(),
         stats: Stats::default(),
+        ports: Ports::default(),
         config,
     });
     // The voter with the lowest name forms the cluster, unless its directory has been in one
@@ -172,6 +174,8 @@ fn spawn_tasks(
     forms: bool,
 ) {
     let mut tasks = JoinSet::new();
+    let ports = voter.ports.clone();
+    tasks.spawn(async move { match ports.close_idle_connections().await {} }.boxed());
     tasks.spawn(listener::run_listener(Arc::clone(voter), listener).boxed());
     tasks.spawn(proposer::run_proposer(Arc::clone(voter), batches).boxed());
     tasks.spawn(leader_check::run_leader_checks(Arc::clone(voter), rounds).boxed());

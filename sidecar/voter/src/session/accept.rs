@@ -6,8 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use palisade_sidecar_metadata::net::connection_limit::{ConnectionLimit, ConnectionSlot};
 use palisade_sidecar_metadata::net::descriptors::Descriptors;
-use palisade_sidecar_metadata::net::handshakes::{PendingHandshake, PendingHandshakes};
+use palisade_sidecar_metadata::net::handshakes::serve_handshake;
+use palisade_sidecar_metadata::net::ports::Ports;
 use palisade_sidecar_metadata::net::refusals::log_refusal;
 use palisade_sidecar_metadata::net::stream::Stream;
 use palisade_sidecar_metadata::rare_warning::RareWarning;
@@ -17,7 +19,7 @@ use palisade_sidecar_metadata::wire::WireError;
 use palisade_sidecar_metadata::wire::frame::{HELLO_BYTES_MAX, receive, send, within};
 use palisade_sidecar_metadata::wire::hello::{Hello, HelloAnswer, HelloRefusal, Lane, Welcome};
 use palisade_sidecar_metadata::wire::version::NEWEST_VERSION;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::server::SessionContext;
@@ -36,32 +38,26 @@ const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 /// The connection slots for each kind of connection.
 #[derive(Debug)]
 pub(super) struct ConnectionSlots {
-    lease: Semaphore,
-    control: Semaphore,
-    lookup: Semaphore,
-    per_lane: usize,
-    lookups: usize,
+    lease: ConnectionLimit,
+    control: ConnectionLimit,
+    lookup: ConnectionLimit,
     full: RareWarning,
 }
 
-impl Default for ConnectionSlots {
-    fn default() -> ConnectionSlots {
-        let descriptors = Descriptors::of_process();
-        let per_lane = descriptors.for_lane(LANES_MAX);
-        // Each node has an extra look-up connection to every voter for its health reports.
-        let lookups = descriptors.for_lane(2 * LANES_MAX);
-        let [lease, control, lookup] = [per_lane, per_lane, lookups].map(Semaphore::new);
-        ConnectionSlots { lease, control, lookup, per_lane, lookups, full: RareWarning::default() }
-    }
-}
-
 impl ConnectionSlots {
-    /// Returns the connection limit for one kind.
-    fn count(&self, lane: Lane) -> usize {
-        if lane == Lane::Lookup { self.lookups } else { self.per_lane }
+    pub(super) fn new(ports: &Ports) -> ConnectionSlots {
+        let descriptors = Descriptors::of_process();
+        let limit = |lanes_max| ports.add_limit("voter", descriptors.for_lane(lanes_max));
+        ConnectionSlots {
+            lease: limit(LANES_MAX),
+            control: limit(LANES_MAX),
+            // Each node has an extra look-up connection to every voter for its health reports.
+            lookup: limit(2 * LANES_MAX),
+            full: RareWarning::default(),
+        }
     }
 
-    fn of(&self, lane: Lane) -> &Semaphore {
+    fn of(&self, lane: Lane) -> &ConnectionLimit {
         match lane {
             Lane::Lease => &self.lease,
             Lane::Control => &self.control,
@@ -76,8 +72,8 @@ pub(super) async fn run(
     mut connections: IncomingSessions,
     mut stopped: watch::Receiver<bool>,
 ) {
-    let mut handshakes =
-        PendingHandshakes::new(Descriptors::of_process().for_handshakes(PENDING_HANDSHAKES_MAX));
+    let handshakes_max = Descriptors::of_process().for_handshakes(PENDING_HANDSHAKES_MAX);
+    let handshakes = context.role.ports().add_limit("voter", handshakes_max);
     let mut lanes = JoinSet::new();
     loop {
         let connection = tokio::select! {
@@ -87,13 +83,12 @@ pub(super) async fn run(
         };
         let Some((stream, from)) = connection else { break };
         let context = context.clone();
-        handshakes.serve(&mut lanes, |handshake| async move {
+        serve_handshake(&handshakes, &mut lanes, |handshake| async move {
             if let Err(error) = serve(&context, (stream, from), handshake).await {
                 tracing::debug!(%from, %error, "a session connection ended");
             }
-        });
-        // Let this connection read its hello before later ones can evict it.
-        tokio::task::yield_now().await;
+        })
+        .await;
     }
     lanes.shutdown().await;
 }
@@ -101,7 +96,7 @@ pub(super) async fn run(
 async fn serve(
     context: &Arc<SessionContext>,
     (mut stream, from): (Stream, SocketAddr),
-    handshake: PendingHandshake,
+    handshake: ConnectionSlot,
 ) -> Result<(), WireError> {
     let hello: Hello = match within(HELLO_TIMEOUT, receive(&mut stream, HELLO_BYTES_MAX)).await {
         // The node runs another release. The first byte of the answer tells it this voter's
@@ -129,7 +124,7 @@ async fn serve(
     // Any client may open a look-up connection and leave it idle, so it stays evictable unless it
     // belongs to a node.
     let _handshake = (hello.lane == Lane::Lookup && hello.node.is_none()).then_some(handshake);
-    let Ok(_slot) = context.slots.of(hello.lane).try_acquire() else {
+    let Some(_slot) = context.slots.of(hello.lane).reserve() else {
         if context.slots.full.is_due() {
             tracing::warn!(
                 name = ?hello.name, lane = ?hello.lane,
@@ -137,7 +132,7 @@ async fn serve(
                  allow more"
             );
         }
-        let refusal = HelloRefusal::TooMany { connections: context.slots.count(hello.lane) };
+        let refusal = HelloRefusal::TooMany { connections: context.slots.of(hello.lane).limit() };
         return send(&mut stream, &HelloAnswer::Refused(refusal)).await;
     };
     let welcome =

@@ -161,11 +161,12 @@ impl SessionServer {
         let timings = role.timings();
         let rules = lease_rules(&timings);
         let side = SideRuntime::start();
+        let slots = ConnectionSlots::new(role.ports());
         let context = Arc::new(SessionContext {
             role,
             timings,
             side: side.handle().clone(),
-            slots: ConnectionSlots::default(),
+            slots,
             leases: Mutex::new(LeaseTable::new(rules)),
             control: Mutex::default(),
             elector: Mutex::new(Elector::new(elector_rules(&timings, &rules))),

@@ -3,6 +3,7 @@
 //! Produce requests are pipelined. Any other request runs alone, as all do in Kafka. A request that
 //! cannot be decoded closes the connection, because its response has no known format.
 
+use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,8 +14,9 @@ use futures_util::future::LocalBoxFuture;
 use palisade_engine::ShardIndex;
 use palisade_engine::io::ByteStream;
 use palisade_engine::io::transport::{Connection, TransportError};
+use palisade_sidecar::net::ConnectionSlot;
 use palisade_sidecar::security::Caller;
-use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, SemaphorePermit, mpsc};
+use tokio::sync::{Mutex, Semaphore, SemaphorePermit, mpsc};
 
 use super::fetch::{FetchRequest, FetchResponse};
 use super::fetch_session::FetchSession;
@@ -81,6 +83,24 @@ struct Response<'a> {
 
 type Pending<'a> = LocalBoxFuture<'a, Result<Response<'a>, Closed>>;
 
+/// Counts the requests that await their responses, which keep the connection from being evicted.
+struct InFlight {
+    slot: Arc<ConnectionSlot>,
+    requests: Cell<usize>,
+}
+
+impl InFlight {
+    fn begin(&self) {
+        self.requests.update(|requests| requests + 1);
+        self.slot.set_busy(true);
+    }
+
+    fn end(&self, answered: usize) {
+        self.requests.update(|requests| requests - answered);
+        self.slot.set_busy(self.requests.get() > 0);
+    }
+}
+
 /// The state of a connection, which moves with it from shard to shard.
 pub(super) struct Session {
     caller: Caller,
@@ -91,7 +111,7 @@ pub(super) struct Session {
     unread: Bytes,
     /// The shard that the last requests were for, and their number.
     streak: (ShardIndex, u32),
-    _slot: OwnedSemaphorePermit,
+    slot: Arc<ConnectionSlot>,
 }
 
 impl Session {
@@ -100,10 +120,14 @@ impl Session {
         shard: Rc<Shard>,
         listener: Arc<Listener>,
         connection: impl Connection,
-        slot: OwnedSemaphorePermit,
+        slot: ConnectionSlot,
     ) {
-        let login =
-            shard.until_stop(handshake::authenticate(&shard, &listener, connection.clone())).await;
+        let logging_in = handshake::authenticate(&shard, &listener, connection.clone(), &slot);
+        let login = tokio::select! {
+            biased;
+            login = shard.until_stop(logging_in) => login,
+            () = slot.evicted() => None,
+        };
         match login.unwrap_or(Err(Closed::Ended)) {
             Ok((connection, caller, unread)) => {
                 let writers = Writers::default();
@@ -117,7 +141,7 @@ impl Session {
                     fetches: Arc::default(),
                     unread,
                     streak,
-                    _slot: slot,
+                    slot: Arc::new(slot),
                 });
                 session.serve(shard, connection).await;
             }
@@ -148,13 +172,16 @@ impl Session {
         connection: &impl Connection,
     ) -> Result<(), Closed> {
         let turns = Semaphore::new(IN_FLIGHT_MAX as usize);
+        let in_flight = InFlight { slot: self.slot.clone(), requests: Cell::new(0) };
         let (queue, queued) = mpsc::unbounded_channel();
-        let mut sending = std::pin::pin!(send_in_order(shard, connection, queued));
-        let receiving = shard.until_stop(self.receive(shard, connection, &turns, queue));
+        let mut sending = std::pin::pin!(send_in_order(shard, connection, &in_flight, queued));
+        let receiving =
+            shard.until_stop(self.receive(shard, connection, &turns, &in_flight, queue));
         let received = tokio::select! {
             biased;
             received = receiving => received.unwrap_or(Err(Closed::Ended)),
             Err(closed) = &mut sending => return Err(closed),
+            () = in_flight.slot.evicted() => return Err(Closed::Ended),
         };
         match received {
             Ok(()) => sending.await,
@@ -167,12 +194,14 @@ impl Session {
         shard: &'a Shard,
         connection: &impl Connection,
         turns: &'a Semaphore,
+        in_flight: &InFlight,
         queue: mpsc::UnboundedSender<Pending<'a>>,
     ) -> Result<(), Closed> {
         let mut stream = ByteStream::resume(connection.clone(), std::mem::take(&mut self.unread));
         while self.streak.0 == shard.index || self.streak.1 < MOVE_AFTER_REQUESTS {
             let mut turn = turns.acquire().await.or(Err(Closed::Ended))?;
-            let (frame, budget) = read_frame(shard, &mut stream).await?;
+            let (frame, budget) = read_frame(shard, &mut stream, &self.slot).await?;
+            in_flight.begin();
             let (header, body) = Header::split(frame, SERVED)?;
             if !header.is::<ProduceRequest>() {
                 turn.merge(turns.acquire_many(IN_FLIGHT_MAX - 1).await.or(Err(Closed::Ended))?);
@@ -271,8 +300,10 @@ pub(super) fn only_shard(mut shards: impl Iterator<Item = ShardIndex>) -> Option
 async fn read_frame<'a>(
     shard: &'a Shard,
     stream: &mut ByteStream<impl Connection>,
+    slot: &ConnectionSlot,
 ) -> Result<(Bytes, Option<SemaphorePermit<'a>>), Closed> {
     let length = stream.read_exact(size_of::<u32>()).await?.ok_or(Closed::Ended)?.get_u32();
+    slot.touch();
     let bytes = length as usize;
     if bytes > REQUEST_BYTES_MAX {
         return Err(Closed::TooLarge(bytes));
@@ -315,6 +346,7 @@ async fn read_on(
 async fn send_in_order(
     shard: &Shard,
     connection: &impl Connection,
+    in_flight: &InFlight,
     mut queued: mpsc::UnboundedReceiver<Pending<'_>>,
 ) -> Result<(), Closed> {
     let mut next = queued.recv().await;
@@ -334,6 +366,7 @@ async fn send_in_order(
         }
         let sending = connection.send_bytes(parts);
         shard.within(TRANSFER_TIMEOUT, sending).await.ok_or(Closed::Timeout)??;
+        in_flight.end(ready.len());
         drop(ready);
         if next.is_none() {
             next = queued.recv().await;

@@ -7,6 +7,7 @@ use bytes::{Buf, Bytes};
 use palisade_engine::io::ByteStream;
 use palisade_engine::io::tls::SecureConnection;
 use palisade_engine::io::transport::Connection;
+use palisade_sidecar::net::ConnectionSlot;
 use palisade_sidecar::security::Caller;
 
 use super::connection::Closed;
@@ -25,6 +26,7 @@ pub(super) async fn authenticate<C: Connection>(
     shard: &Shard,
     listener: &Listener,
     connection: C,
+    slot: &ConnectionSlot,
 ) -> Result<(SecureConnection<C>, Caller, Bytes), Closed> {
     let access = &shard.port.cluster.access;
     let logging_in = async {
@@ -32,7 +34,7 @@ pub(super) async fn authenticate<C: Connection>(
         let connection = SecureConnection::accept(connection, tls).await?;
         let login = Login::new(access.clone(), connection.peer_identity());
         let mut stream = ByteStream::new(connection.clone());
-        let (caller, mut unread) = log_in(login, &mut stream).await?;
+        let (caller, mut unread) = log_in(login, &mut stream, slot).await?;
         unread.extend(stream.read_exact(stream.buffered_bytes()).await?.unwrap_or_default());
         Ok((connection, caller, unread.into()))
     };
@@ -47,9 +49,11 @@ pub(super) async fn authenticate<C: Connection>(
 async fn log_in(
     mut login: Login,
     stream: &mut ByteStream<impl Connection>,
+    slot: &ConnectionSlot,
 ) -> Result<(Caller, Vec<u8>), Closed> {
     loop {
         let length = stream.read_exact(size_of::<u32>()).await?.ok_or(Closed::Ended)?;
+        slot.touch();
         let bytes = length.clone().get_u32() as usize;
         if bytes > REQUEST_BYTES_MAX {
             return Ok((login.without_sasl()?, length.into()));

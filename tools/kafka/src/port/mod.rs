@@ -28,7 +28,8 @@ use palisade_engine::io::transport::{
 };
 use palisade_engine::io::{Environment, ShardMain};
 use palisade_engine::{Engine, ShardIndex};
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use palisade_sidecar::net::ConnectionLimit;
+use tokio::sync::{mpsc, oneshot, watch};
 
 use self::connection::Session;
 use self::shard::{Port, Shard};
@@ -37,11 +38,18 @@ use crate::cluster::Cluster;
 use crate::cluster::listener::Listener;
 use crate::control::Control;
 
-/// The most connections. A further one is closed at once.
+/// The most connections. A low limit on open files reduces this number.
 const CONNECTIONS_MAX: usize = 16_384;
 
 /// The pause after `accept` fails, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
+/// A full backlog would be accepted without a turn of the ring, and until that turn, evicted
+/// connections keep their file descriptors. So a shard pauses after this many connections.
+const ACCEPT_BURST_MAX: usize = 16;
+
+/// A pause that is just long enough to let the ring submit and complete what is waiting.
+const RING_TURN: Duration = Duration::from_micros(200);
 
 /// What a shard receives from the others.
 enum Arrival {
@@ -59,8 +67,9 @@ pub(crate) async fn open(
 ) -> Result<(), StartError> {
     let (inboxes, receivers): (_, Vec<_>) =
         (0..cluster.engine.shards()).map(|_| mpsc::unbounded_channel()).unzip();
-    let slots = Arc::new(Semaphore::new(connections_max(cluster)));
-    let port = Arc::new(Port { cluster: cluster.clone(), control, inboxes, slots, stopping });
+    let connections_max = CONNECTIONS_MAX.min(cluster.node.spare_connections());
+    let connections = cluster.node.limit_connections("kafka", connections_max);
+    let port = Arc::new(Port { cluster: cluster.clone(), control, inboxes, connections, stopping });
     let (bound, binding) = oneshot::channel();
     let mut bound = Some(bound);
     for (index, inbox) in (0..).map(ShardIndex).zip(receivers) {
@@ -68,10 +77,6 @@ pub(crate) async fn open(
         main.spawn(&cluster.engine)?;
     }
     Ok(binding.await.or(Err(StartError::NodeStopped))??)
-}
-
-fn connections_max(cluster: &Cluster) -> usize {
-    CONNECTIONS_MAX.min(cluster.node.spare_connections())
 }
 
 /// The port's task on one shard.
@@ -150,33 +155,38 @@ async fn bind(shard: &Rc<Shard>, transport: &impl Transport) -> Result<(), Trans
 }
 
 async fn accept(shard: Rc<Shard>, socket: impl Socket, listener: Arc<Listener>) {
+    let connections = &shard.port.connections;
+    let sleep = |pause| shard.runtime.sleep(pause);
     let mut has_warned = false;
-    while let Some(accepted) = shard.until_stop(socket.accept()).await {
-        let has_failed = accepted.is_err();
-        let problem = match (accepted, shard.port.slots.clone().try_acquire_owned()) {
-            (Ok(connection), Ok(slot)) => {
-                shard.spawn(Session::accept(shard.clone(), listener.clone(), connection, slot));
-                has_warned = false;
-                continue;
-            }
-            (Ok(connection), Err(_)) => {
+    for attempt in 1usize.. {
+        if attempt.is_multiple_of(ACCEPT_BURST_MAX) {
+            sleep(RING_TURN).await;
+        }
+        let Some(accepted) = shard.until_stop(socket.accept()).await else { return };
+        let problem = match accepted {
+            Ok(connection) => {
+                if let Some(slot) = connections.admit(ConnectionLimit::ADMIT_WITHIN, sleep).await {
+                    shard.spawn(Session::accept(shard.clone(), listener.clone(), connection, slot));
+                    has_warned = false;
+                    continue;
+                }
                 connection.close();
-                let open = connections_max(&shard.port.cluster);
-                format!("it has {open} already; a higher limit on open files may allow more")
+                let open = connections.limit();
+                format!("all {open} are in use; a higher limit on open files may allow more")
             }
             // Another shard has closed the socket, because the broker is stopping.
-            (Err(TransportError::Io { source, .. }), _)
-                if source.kind() == ErrorKind::InvalidInput =>
-            {
+            Err(TransportError::Io { source, .. }) if source.kind() == ErrorKind::InvalidInput => {
                 return;
             }
-            (Err(error), _) => error.to_string(),
+            Err(error) => {
+                // The usual cause is that something else in the process has used up the descriptors.
+                connections.evict_idlest(1);
+                sleep(ACCEPT_PAUSE).await;
+                error.to_string()
+            }
         };
         if !std::mem::replace(&mut has_warned, true) {
             tracing::warn!(problem, "the Kafka port cannot accept connections");
-        }
-        if has_failed {
-            shard.runtime.sleep(ACCEPT_PAUSE).await;
         }
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use palisade_engine::ShardIndex;
 use palisade_engine::io::runtime::Runtime;
+use palisade_sidecar::net::ConnectionLimit;
 use tokio::sync::{Semaphore, mpsc, watch};
 
 use super::Arrival;
@@ -25,8 +26,7 @@ pub(super) struct Port {
     pub(super) cluster: Arc<Cluster>,
     pub(super) control: Arc<Control>,
     pub(super) inboxes: Vec<mpsc::UnboundedSender<Arrival>>,
-    /// One permit for each connection.
-    pub(super) slots: Arc<Semaphore>,
+    pub(super) connections: ConnectionLimit,
     pub(super) stopping: watch::Receiver<()>,
 }
 

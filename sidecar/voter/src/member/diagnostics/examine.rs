@@ -36,6 +36,7 @@ impl MetadataRole {
         findings.extend(voter.peer_findings());
         let listening = [voter.config.listen, voter.config.admin_listen];
         findings.extend(Finding::of_security(voter.name(), &voter.security, listening));
+        findings.extend(voter.ports.findings(voter.name()));
         let nodes = view.nodes().filter(|node| node.duty != Duty::Retired).count();
         findings.extend(check_node_count(nodes));
         findings.extend(check_streams(streams));
