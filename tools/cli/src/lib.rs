@@ -156,7 +156,7 @@ pub enum AdminCommand {
     /// Show the transactions that hold readers back.
     #[command(subcommand)]
     Transaction(TransactionCommand),
-    /// Spread replicas and owners evenly over the nodes, a few partitions at a time.
+    /// Spread replicas and owners evenly over the nodes.
     ///
     /// `rebalance` evens out the number of replicas and owned partitions per node, regardless of
     /// their size or traffic. It never reduces the number of racks that a partition spans, and it
