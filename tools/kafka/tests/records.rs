@@ -169,3 +169,19 @@ fn topic_can_stamp_records_with_the_time_of_their_append() {
     assert_eq!(client.offset("t", 0, 3), (0, time));
     assert_eq!(batches(&client.call(&fetch("t", &[0], 1))), [[0]]);
 }
+
+#[test]
+fn data_client_recognises_a_topic_with_or_without_configs() {
+    let broker = Broker::start(&[]);
+    let mut client = broker.connect();
+    client.create("plain", 2, &[]);
+    client.create("compacted", 2, &[("cleanup.policy", "compact")]);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+
+    for topic in ["plain", "compacted"] {
+        assert!(
+            runtime.block_on(broker.data_client().is_kafka_topic(topic, 1)).unwrap(),
+            "{topic}"
+        );
+    }
+}

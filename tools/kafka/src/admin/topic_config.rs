@@ -14,7 +14,7 @@ use crate::wire::Failure;
 
 /// Each config that was set is stored as a label with this prefix. If the stream has a setting for
 /// it, that setting has the current value, and the label only tells it from a default.
-const LABEL_PREFIX: &str = "kafka.";
+const LABEL_PREFIX: &str = StreamRoute::KAFKA_CONFIG_PREFIX;
 pub(crate) const MIN_IN_SYNC: &str = "min.insync.replicas";
 pub(crate) const MAJORITY_POLICY: &str = "palisade.majority.policy";
 
@@ -279,6 +279,7 @@ impl TopicConfig {
         request.compaction = self.cleanup.change(|_| true);
         request.labels =
             self.labels.iter().map(|(key, it)| (key.clone(), Some(it.clone()))).collect();
+        request.labels.insert(StreamRoute::KAFKA_TOPIC_LABEL.to_owned(), Some(String::new()));
         if let Some(target) = self.replicas_target {
             request.labels.insert(REPLICAS_TARGET_LABEL.to_owned(), Some(target.to_string()));
         }
