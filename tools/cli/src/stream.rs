@@ -4,7 +4,7 @@ use std::num::NonZeroU8;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use palisade_process::quantities::{parse_bytes, parse_duration, parse_millis, parse_seconds};
+use palisade_process::quantities::{parse_bytes, parse_duration, parse_duration_ms, parse_millis};
 
 use super::{AdminArgs, ChangeArgs, ConfirmArgs};
 
@@ -38,13 +38,13 @@ pub struct CompactionArgs {
     #[arg(long, value_name = "N", requires = "compact")]
     pub compact_dirty_percent: Option<u64>,
     /// Keep every record for at least this long [default: 0].
-    #[arg(long, value_name = "TIME", value_parser = parse_millis, requires = "compact")]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration_ms, requires = "compact")]
     pub compact_lag_min: Option<u64>,
     /// Also compact when a new record has reached this age. 0 means no limit [default: 0].
-    #[arg(long, value_name = "TIME", value_parser = parse_millis, requires = "compact")]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration_ms, requires = "compact")]
     pub compact_lag_max: Option<u64>,
     /// How long a tombstone stays after every replica has removed the key [default: 1d].
-    #[arg(long, value_name = "TIME", value_parser = parse_millis, requires = "compact")]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration_ms, requires = "compact")]
     pub tombstone_delay: Option<u64>,
 }
 
@@ -90,7 +90,7 @@ pub struct StreamCreateArgs {
     pub max_deliveries: Option<u32>,
     /// For a queue: the pause before the first retry, which doubles for each later one [default:
     /// 1s].
-    #[arg(long, value_name = "TIME", value_parser = parse_seconds)]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub retry_backoff: Option<Duration>,
     /// For a queue: the stream that receives dead records [default: they stay in the queue].
     #[arg(long, value_name = "STREAM")]

@@ -71,13 +71,15 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
     }
 }
 
-/// Parses a duration into milliseconds, for a flag whose bare number is milliseconds.
-pub fn parse_millis(text: &str) -> Result<u64, String> {
-    if let Ok(millis) = text.trim().parse() {
-        return Ok(millis);
-    }
+/// Parses a duration with units into milliseconds.
+pub fn parse_duration_ms(text: &str) -> Result<u64, String> {
     let millis = parse_duration(text)?.as_millis();
     u64::try_from(millis).map_err(|error| format!("{text:?}: {error}"))
+}
+
+/// Parses a duration into milliseconds, for a flag whose name says that a bare number has that unit.
+pub fn parse_millis(text: &str) -> Result<u64, String> {
+    text.trim().parse().or_else(|_has_a_unit| parse_duration_ms(text))
 }
 
 /// Parses a duration for a flag whose bare number is seconds, as in fio.
@@ -193,6 +195,8 @@ mod tests {
     fn bare_number_has_the_unit_of_its_flag() {
         assert_eq!(parse_millis("5"), Ok(5));
         assert_eq!(parse_millis("5s"), Ok(5_000));
+        assert_eq!(parse_duration_ms("0"), Ok(0));
+        assert!(parse_duration_ms("5").is_err());
         assert_eq!(parse_seconds("5"), Ok(Duration::from_secs(5)));
         assert_eq!(parse_seconds("250ms"), Ok(Duration::from_millis(250)));
     }

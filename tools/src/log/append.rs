@@ -12,7 +12,7 @@ use palisade_process::quantities::counted;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::sync::oneshot;
 
-use crate::lines::read_line;
+use crate::lines::{is_utf16, read_line};
 use crate::outcome::{Outcome, Refusal, UnknownOutcome};
 use crate::signals::StopSignals;
 
@@ -81,8 +81,13 @@ fn batch_lines(
     let mut input = BufReader::with_capacity(INPUT_BYTES, input);
     let mut batch = RecordBatch::builder();
     let mut line = Vec::new();
+    let mut is_first = true;
     loop {
         let read = read_line(&mut input, &mut line).context("reading standard input");
+        if std::mem::take(&mut is_first) && is_utf16(&line) {
+            let text = "standard input is UTF-16; convert it with `iconv -f UTF-16 -t UTF-8`";
+            return batches.blocking_send(Err(anyhow!(Refusal(text.to_owned())))).ok();
+        }
         let is_more = matches!(read, Ok(true));
         if is_more && batch.push(&line).is_err() {
             // The line may fit into an empty batch.

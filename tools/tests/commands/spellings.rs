@@ -50,6 +50,26 @@ fn cluster_commands_take_sizes_and_times_with_units() {
 }
 
 #[test]
+fn duration_without_a_unit_is_a_usage_error() {
+    let cluster = Cluster::new(1, 1);
+    for arguments in [
+        "stream create s --compact --tombstone-delay 7",
+        "stream create s --compact --compact-lag-min 7",
+        "stream set s --compact --compact-lag-max 7",
+        "stream create q --kind queue --retry-backoff 7",
+        "produce q --delay 7",
+        "produce s --linger 7",
+        "queue receive q --wait 7",
+        "queue work q --wait 7 -- true",
+    ] {
+        let output = output_of(command(&cluster, arguments), "");
+
+        assert_eq!(output.status.code(), Some(2), "{arguments}: {output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("ms, s, m"), "{output:?}");
+    }
+}
+
+#[test]
 fn endless_line_is_refused_before_it_is_buffered() {
     let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     for arguments in ["log append data s/0", "quickstart --input -", "node run --config /dev/stdin"]
@@ -61,6 +81,19 @@ fn endless_line_is_refused_before_it_is_buffered() {
 
         assert!(is_early, "{arguments}: {printed}");
     }
+}
+
+#[test]
+fn log_append_refuses_utf16() {
+    let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let mut append = Command::new(BINARY);
+    append.args(["log", "append", "data", "s/0"]).current_dir(scratch.path());
+    append.stdin(Stdio::piped()).stderr(Stdio::piped());
+
+    let output = output_of(append, "t\0e\0a\0\n\0");
+
+    assert_eq!(output.status.code(), Some(3), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("UTF-16"), "{output:?}");
 }
 
 #[test]
