@@ -126,7 +126,9 @@ fn configuration_file_takes_the_home_directory_and_sizes_with_units() {
     std::fs::write(scratch.path().join("node.toml"), text).unwrap();
     let flags = format!("--sidecars {} {}", cluster.address("v1"), listen_flags(&cluster, "n1"));
     let mut command = cluster.network.command_at("n1", BINARY);
-    command.args(["node", "run", "--config", "node.toml"]).args(flags.split(' '));
+    command
+        .args(["node", "run", "--allow-anonymous", "--config", "node.toml"])
+        .args(flags.split(' '));
     command.current_dir(scratch.path()).env("HOME", scratch.path().join("home"));
 
     let mut node = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
