@@ -11,6 +11,7 @@ mod bad_input;
 mod bench_commands;
 mod client_commands;
 mod commands;
+mod deletions;
 mod embedded;
 mod failures;
 mod full_disk;

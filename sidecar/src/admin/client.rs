@@ -792,7 +792,7 @@ impl AdminClient {
             if ids.is_empty() || outcomes.iter().any(Option::is_some) {
                 // A process that is stopping may have answered only some of the changes.
                 let or_unknown = |(outcome, &operation_id): (Option<_>, _)| {
-                    outcome.unwrap_or(AdminAnswer::Unknown { operation_id })
+                    outcome.unwrap_or(AdminAnswer::unknown(operation_id))
                 };
                 return Ok(outcomes.into_iter().zip(ids).map(or_unknown).collect());
             }

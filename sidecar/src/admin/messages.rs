@@ -55,14 +55,22 @@ pub enum AdminAnswer {
         /// refused again.
         retry_after_ms: u64,
     },
-    /// The change may or may not take effect. Look it up by its operation id.
+    /// The change may or may not take effect. Look it up by its operation id, or repeat it.
     Unknown {
         /// The id with which to look up or retry the change.
         operation_id: OperationId,
+        /// Only for a deletion that has committed, so that the stream's name is free: the nodes
+        /// that have not deleted their replicas. They can still elect an owner among themselves.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        unconfirmed: Vec<String>,
     },
 }
 
 impl AdminAnswer {
+    pub(crate) fn unknown(operation_id: OperationId) -> AdminAnswer {
+        AdminAnswer::Unknown { operation_id, unconfirmed: Vec::new() }
+    }
+
     /// Returns whether the request was refused because its target does not exist.
     #[must_use]
     pub fn is_not_found(&self) -> bool {
@@ -107,7 +115,7 @@ impl From<Answer> for AdminAnswer {
                     retry_after_ms: u64::try_from(retry_after.as_millis()).unwrap_or(u64::MAX),
                 }
             }
-            Answer::Unknown { operation_id } => AdminAnswer::Unknown { operation_id },
+            Answer::Unknown { operation_id } => AdminAnswer::unknown(operation_id),
         }
     }
 }
@@ -323,6 +331,9 @@ pub struct StreamHealth {
     pub survives: Option<Tolerance>,
     /// The compaction settings that were given, if the stream is compacted.
     pub compaction: Option<CompactionConfig>,
+    /// The queues that send their dead letters to this stream.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dead_letters_of: Vec<String>,
 }
 
 /// One node of `GET /v1/nodes`.

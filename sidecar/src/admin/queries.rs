@@ -192,8 +192,14 @@ pub(super) async fn stream(State(source): State<Source>, Path(name): Path<String
             let survives = source.role().and_then(|role| role.health().tolerances([stream]).pop());
             let min_replicas = view.min_replicas(stream.uuid);
             let compaction = view.compaction(stream.uuid);
+            let senders = view.streams().filter(|queue| {
+                let config = view.queue_config(queue.uuid);
+                config.is_some_and(|config| config.dead_letter.as_ref() == Some(&name))
+            });
+            let dead_letters_of = senders.map(|queue| queue.name.clone()).collect();
             Json(StreamHealth {
                 entry: StreamEntry::of(&view, stream),
+                dead_letters_of,
                 min_replicas,
                 compaction,
                 survives,

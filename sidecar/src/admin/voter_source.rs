@@ -260,7 +260,7 @@ async fn translate(
     match role.propose(Command::Noop, left()).await {
         Answer::Admitted { index, .. } => {
             if !is_applied(role, index, left()).await {
-                return ControlFlow::Break(AdminAnswer::Unknown { operation_id: operation });
+                return ControlFlow::Break(AdminAnswer::unknown(operation));
             }
         }
         // Nothing has been proposed under this operation id, so a barrier with an unknown outcome

@@ -11,6 +11,7 @@
 pub mod cert;
 mod config;
 mod consumers_page;
+mod deletion;
 mod doctor;
 mod logs;
 mod losses;
@@ -177,8 +178,15 @@ fn print_answer(answer: &AdminAnswer, json: bool) -> anyhow::Result<Outcome> {
             }
             Outcome::Refused
         }
-        AdminAnswer::Unknown { operation_id } => {
-            if !json {
+        AdminAnswer::Unknown { operation_id, unconfirmed } => {
+            if !json && !unconfirmed.is_empty() {
+                eprintln!(
+                    "the stream's name is free, but {} have not deleted their replicas, and could \
+                     serve the stream again until they reach the voters. Bring them back, and \
+                     repeat the request with --operation-id {operation_id}",
+                    unconfirmed.join(", ")
+                );
+            } else if !json {
                 eprintln!(
                     "the outcome is unknown; check it later with `palisade op show \
                      {operation_id}`, or safely repeat the request with --operation-id \

@@ -50,13 +50,21 @@ impl Before {
             Before::Unknown => Some(format!("this deletes {name} with all of its records")),
             Before::Found(stream) => {
                 let partitions = counted(stream.entry.partitions, "partition");
-                Some(match stream.entry.kind {
+                let records = match stream.entry.kind {
                     StreamKind::Queue => {
                         format!("this deletes all jobs in the {partitions} of {name}")
                     }
                     StreamKind::Log => format!(
                         "this deletes all records in the {partitions} of {name}, and the positions \
                          of its consumer groups"
+                    ),
+                };
+                Some(match stream.dead_letters_of.as_slice() {
+                    [] => records,
+                    queues => format!(
+                        "{records}. It takes the dead letters of {}, which stay in their queue \
+                         until {name} is created again",
+                        queues.join(", ")
                     ),
                 })
             }

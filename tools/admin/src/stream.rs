@@ -8,8 +8,8 @@ use comfy_table::Table;
 use comfy_table::presets::UTF8_FULL_CONDENSED;
 use humantime::format_duration;
 use palisade_cli::{
-    AdminArgs, ChangeArgs, CompactionArgs, StreamCommand, StreamCreateArgs, StreamDeleteArgs,
-    StreamGrowArgs, StreamSetArgs, StreamShowArgs,
+    AdminArgs, ChangeArgs, CompactionArgs, StreamCommand, StreamCreateArgs, StreamGrowArgs,
+    StreamSetArgs, StreamShowArgs,
 };
 use palisade_process::outcome::{Outcome, UsageError};
 use palisade_process::quantities::counted;
@@ -39,7 +39,7 @@ pub(crate) async fn run(command: &StreamCommand, json: bool) -> anyhow::Result<O
         StreamCommand::Set(args) => set(args, json).await,
         StreamCommand::Grow(args) => grow(args, json).await,
         StreamCommand::Trim(args) => crate::logs::trim(args, json).await,
-        StreamCommand::Delete(args) => delete(args, json).await,
+        StreamCommand::Delete(args) => crate::deletion::run(args, json).await,
         StreamCommand::Adopt(args) => crate::rescue::adopt(args, json).await,
     }
 }
@@ -314,14 +314,6 @@ async fn grow(args: &StreamGrowArgs, json: bool) -> anyhow::Result<Outcome> {
         );
     }
     Ok(outcome)
-}
-
-async fn delete(args: &StreamDeleteArgs, json: bool) -> anyhow::Result<Outcome> {
-    let name = args.name.clone();
-    let loss = Before::look_up(&name, &args.change).await?.loss_of_deletion(&name);
-    warn_and_confirm(loss, &args.change, &args.confirm, json)?;
-    let expected_version = args.expected_version;
-    submit_and_print(AdminChange::DeleteStream { name, expected_version }, &args.change, json).await
 }
 
 /// Parses the value of a flag by the name that the admin API uses for it.

@@ -6,7 +6,9 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use palisade_cli::{QueueArgs, QueueCommand, QueueReceiveArgs, QueueSettleArgs};
 use palisade_process::quantities::counted;
-use palisade_sidecar::client::{DataClient, QueueClient, QueueStatus, Receipt, Settlement};
+use palisade_sidecar::client::{
+    ClientError, DataClient, QueueClient, QueueStatus, Receipt, Settlement,
+};
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -123,11 +125,20 @@ async fn redrive(args: &QueueArgs, json: bool) -> anyhow::Result<Outcome> {
 async fn show(args: &QueueArgs, json: bool) -> anyhow::Result<Outcome> {
     let client = super::connect(&args.client, &args.name).await?;
     let outcome = coverage(&client, &args.name, "counting").await?;
-    let status = QueueClient::new(client, &args.name).status().await.map_err(classify)?;
+    let status = QueueClient::new(client.clone(), &args.name).status().await.map_err(classify)?;
+    // Any other error, such as a lack of rights, does not show that the stream is gone.
+    let lacks_letters = match &status.config.dead_letter {
+        Some(letters) => {
+            matches!(client.owners(letters).await, Err(ClientError::UnknownStream { .. }))
+        }
+        None => false,
+    };
     let text = if json {
-        format!("{}\n", json_of(&args.name, &status))
+        let mut all = json_of(&args.name, &status);
+        all["dead_letter_missing"] = lacks_letters.into();
+        format!("{all}\n")
     } else {
-        text_of(&args.name, &status)
+        text_of(&args.name, &status, lacks_letters)
     };
     stdout().write_all(text.as_bytes())?;
     Ok(outcome)
@@ -145,8 +156,13 @@ fn json_of(name: &str, status: &QueueStatus) -> serde_json::Value {
     all
 }
 
-fn text_of(name: &str, QueueStatus { config, counts, partitions, .. }: &QueueStatus) -> String {
+fn text_of(
+    name: &str,
+    QueueStatus { config, counts, partitions, .. }: &QueueStatus,
+    lacks_letters: bool,
+) -> String {
     let time = |ms| humantime::format_duration(Duration::from_millis(ms)).to_string();
+    let missing = if lacks_letters { ", which does not exist; they stay in the queue" } else { "" };
     let lines = [
         format!("queue {name}, {}", counted(partitions.len(), "partition")),
         format!("  ready           {}", counts.ready),
@@ -161,7 +177,7 @@ fn text_of(name: &str, QueueStatus { config, counts, partitions, .. }: &QueueSta
         format!("  max deliveries  {}", config.max_deliveries),
         format!("  retry backoff   {}", time(config.retry_backoff_ms)),
         format!(
-            "  dead letters    {}",
+            "  dead letters    {}{missing}",
             config.dead_letter.as_deref().unwrap_or("stay in the queue")
         ),
     ];

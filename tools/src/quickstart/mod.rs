@@ -339,7 +339,9 @@ async fn create(
         let reason = match answer {
             AdminAnswer::Admitted { index, .. } => return Ok(index),
             AdminAnswer::Refused { message, .. } => message,
-            AdminAnswer::Unknown { operation_id } => format!("operation {operation_id} is unknown"),
+            AdminAnswer::Unknown { operation_id, .. } => {
+                format!("operation {operation_id} is unknown")
+            }
         };
         let waited = SystemClock.now().elapsed_for_holder(started);
         let name = &request.name;

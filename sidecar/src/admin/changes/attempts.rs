@@ -10,6 +10,8 @@ pub(crate) struct Attempts {
     /// The retryable refusal of the process that sees the most live voters.
     refusal: Option<(usize, AdminAnswer)>,
     may_have_arrived: bool,
+    /// The nodes that have not confirmed a deletion, as of the last answer that names any.
+    unconfirmed: Vec<String>,
 }
 
 impl Attempts {
@@ -24,7 +26,12 @@ impl Attempts {
             AdminAnswer::Refused { reason, .. } if reason == "stopping" => {}
             // A process without the route cannot know what an earlier attempt has done.
             _ if self.may_have_arrived && lacks_route(&answer) => {}
-            AdminAnswer::Unknown { .. } => self.note_lost(),
+            AdminAnswer::Unknown { unconfirmed, .. } => {
+                self.note_lost();
+                if !unconfirmed.is_empty() {
+                    self.unconfirmed = unconfirmed;
+                }
+            }
             _ => _ = self.final_answer.get_or_insert(answer),
         }
     }
@@ -40,7 +47,8 @@ impl Attempts {
 
     /// Returns `None` if no process has taken the request.
     pub(crate) fn outcome(self, operation_id: OperationId) -> Option<AdminAnswer> {
-        let unknown = self.may_have_arrived.then_some(AdminAnswer::Unknown { operation_id });
+        let unknown = AdminAnswer::Unknown { operation_id, unconfirmed: self.unconfirmed };
+        let unknown = self.may_have_arrived.then_some(unknown);
         self.final_answer.or(unknown).or(self.refusal.map(|(_, refusal)| refusal))
     }
 }
@@ -64,7 +72,8 @@ mod tests {
     #[test]
     fn outcome_is_the_most_informative_answer() {
         let operation_id = OperationId::random();
-        let unknown = AdminAnswer::Unknown { operation_id };
+        let unknown = AdminAnswer::unknown(operation_id);
+        let unconfirmed = AdminAnswer::Unknown { operation_id, unconfirmed: vec!["n2".to_owned()] };
         let alone = refused("no_majority", 1, 9);
         let two = refused("no_majority", 2, 9);
         let exists = refused("stream_exists", 3, 0);
@@ -72,6 +81,7 @@ mod tests {
         for (answers, expected) in [
             ([&alone, &two, &alone], &two),
             ([&two, &unknown, &old], &unknown),
+            ([&unconfirmed, &unknown, &two], &unconfirmed),
             ([&unknown, &exists, &old], &exists),
         ] {
             let mut attempts = Attempts::default();

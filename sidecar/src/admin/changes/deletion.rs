@@ -29,7 +29,7 @@ pub(super) async fn delete(
     let mut applied = role.applied();
     let caught_up = async { applied.wait_for(|applied| *applied >= index).await.is_ok() };
     if timeout_at(until, caught_up).await != Ok(true) {
-        return AdminAnswer::Unknown { operation_id };
+        return AdminAnswer::unknown(operation_id);
     }
     let left = until.saturating_duration_since(Instant::now());
     match role.confirm_deletion(operation_id, index, left).await {
@@ -39,7 +39,7 @@ pub(super) async fn delete(
         }
         Err(unconfirmed) => {
             tracing::warn!(stream = name, ?unconfirmed, "nodes have not confirmed a deletion");
-            AdminAnswer::Unknown { operation_id }
+            AdminAnswer::Unknown { operation_id, unconfirmed }
         }
     }
 }

@@ -185,7 +185,7 @@ impl Mover {
                         self.has_changed.set(true);
                         return Ok(operation_id);
                     }
-                    AdminAnswer::Unknown { operation_id } => {
+                    AdminAnswer::Unknown { operation_id, .. } => {
                         self.has_changed.set(true);
                         unresolved = Some(attempt);
                         format!("the outcome is unknown; see `palisade op show {operation_id}`")

@@ -153,7 +153,14 @@ fn is_transient(answer: &AdminAnswer) -> bool {
 fn outcome(answer: &AdminAnswer) -> Result<(), Failure> {
     match answer {
         AdminAnswer::Admitted { .. } => Ok(()),
-        AdminAnswer::Unknown { operation_id } => Err(unavailable(format!(
+        AdminAnswer::Unknown { unconfirmed, .. } if !unconfirmed.is_empty() => {
+            Err(unavailable(format!(
+                "the topic's name is free, but the brokers {} have not deleted their replicas, and \
+                 could serve the topic again until they reach the voters",
+                unconfirmed.join(", ")
+            )))
+        }
+        AdminAnswer::Unknown { operation_id, .. } => Err(unavailable(format!(
             "the outcome is unknown; `palisade op show {operation_id}` looks it up"
         ))),
         AdminAnswer::Refused { reason, live, needed, missing, .. }
