@@ -6,6 +6,7 @@ mod certificates;
 mod clients;
 mod members;
 mod pki;
+mod recovered_users;
 mod refused_starts;
 mod secured;
 mod slow_handshakes;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::security::{Access, Rights, Security, Token, User, UserChange, Users};
+use crate::security::{Access, Rights, RightsRules, Security, Token, User, UserChange, Users};
 use crate::wire::session::health::{HealthReport, LookupV10, from_json};
 use crate::wire::{
     consumers, data, decode_as, directory, discovery, encode_as, encoded, hello, pre_vote, probe,
@@ -51,7 +51,7 @@ pub fn session_frame(frame: &[u8]) {
     each!(session::Renewal, session::RenewalAnswer, session::Lookup, session::LookupAnswer);
     each!(directory::DirectoryRequest, directory::DirectoryAnswer, LookupV10);
     each!(routes::LookupV11, Vec<routes::RouteUpdate>, consumers::LookupV12);
-    each!(consumers::LookupAnswerV12, users::LookupV13, Option<users::UserTable>);
+    each!(consumers::LookupAnswerV12, users::LookupV13, users::UserOffer, Option<users::UserTable>);
     each!(transactions::LookupV17, transactions::LookupAnswerV17);
     drop(str::from_utf8(frame).map(from_json::<HealthReport>));
 }
@@ -60,6 +60,8 @@ pub fn session_frame(frame: &[u8]) {
 #[must_use]
 pub fn access_for(token: &Token) -> Access {
     let user = User::new(token.user(), Rights::default(), Some(token.verifier()));
-    let users = Users::default().changed(&UserChange::Create(user), 1).expect("the user is valid");
+    let users = Users::default()
+        .changed(&UserChange::Create(user), 1, RightsRules::NamesAndPrefixes)
+        .expect("the user is valid");
     Access::fixed(Security::default(), users.into())
 }

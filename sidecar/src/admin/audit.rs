@@ -72,7 +72,7 @@ fn describe(path: &str, body: &[u8]) -> Option<Value> {
     }
 }
 
-fn without_hashes(UserRequest { change, dry_run, operation_id }: UserRequest) -> Value {
+fn without_hashes(UserRequest { change, dry_run, operation_id, .. }: UserRequest) -> Value {
     let change = change.without_hashes();
     json!({ "change": change, "dry_run": dry_run, "operation_id": operation_id })
 }

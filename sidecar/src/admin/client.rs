@@ -32,7 +32,7 @@ use super::messages::{
 };
 use super::server::{BODY_BYTES_MAX, refusal};
 use super::source::Page;
-use super::users::{USERS_PATH, UserEntry, UserRequest};
+use super::users::{ListedUser, USERS_PATH, UserEntry, UserRequest, explain_unreadable};
 use crate::sync_future::SyncFuture;
 
 /// The connect timeout for one address, if there are several.
@@ -698,7 +698,8 @@ impl AdminClient {
     ///
     /// As for [`status`](Self::status).
     pub async fn users(&self, deadline: Duration) -> Result<Vec<UserEntry>, AdminError> {
-        self.get_json(USERS_PATH, deadline).await
+        let listed: Vec<ListedUser> = self.get_json(USERS_PATH, deadline).await?;
+        Ok(listed.into_iter().map(UserEntry::from).collect())
     }
 
     /// Creates, changes or deletes a user. Each node learns of it a few milliseconds later.
@@ -713,7 +714,8 @@ impl AdminClient {
     ) -> Result<AdminAnswer, AdminError> {
         let mut request = request.clone();
         let operation_id = *request.operation_id.get_or_insert_with(OperationId::random);
-        self.post(USERS_PATH, &request, operation_id, deadline).await
+        request.names_streams = request.change.names_streams();
+        self.post(USERS_PATH, &request, operation_id, deadline).await.map(explain_unreadable)
     }
 
     /// Like [`status`](Self::status), together with the queues and the consumer groups.

@@ -4,14 +4,16 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Json, Response};
 use bytes::Bytes;
 use palisade_sidecar_metadata::security::{Rights, UserChange};
-use palisade_sidecar_metadata::state::OperationId;
+use palisade_sidecar_metadata::state::{OperationId, Refusal};
 use serde::{Deserialize, Serialize};
 
 use super::changes::routes::{ChangeParameters, Terms, to_response};
+use super::messages::AdminAnswer;
 use super::queries::no_metadata;
 use super::server::{Source, bad_request};
 
 pub(super) const USERS_PATH: &str = "/v1/users";
+const UNREADABLE: &str = "the body is not a change of a user";
 
 /// The body of `POST /v1/users`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,13 +28,17 @@ pub struct UserRequest {
     /// The idempotency key: a retry uses the same id.
     #[serde(default)]
     pub operation_id: Option<OperationId>,
+    /// Release 0.4.0 would read a stream's name as a prefix. It refuses a request with this field,
+    /// which `AdminClient` therefore sends with such rights.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) names_streams: bool,
 }
 
 impl UserRequest {
     /// Requests a change with a new operation id.
     #[must_use]
     pub fn new(change: UserChange) -> UserRequest {
-        UserRequest { change, dry_run: false, operation_id: None }
+        UserRequest { change, dry_run: false, operation_id: None, names_streams: false }
     }
 }
 
@@ -46,14 +52,52 @@ pub struct UserEntry {
     pub rights: Rights,
     /// Whether the user has a token.
     pub has_token: bool,
+    /// Whether the user waits for the end of the pause that a metadata recovery has begun.
+    #[serde(default)]
+    pub is_paused: bool,
+}
+
+/// A [`UserEntry`] as any release sends it.
+#[derive(Deserialize)]
+pub(super) struct ListedUser {
+    name: String,
+    rights: Rights,
+    has_token: bool,
+    /// Only release 0.4.0 omits this. It lists prefixes without their `*`.
+    is_paused: Option<bool>,
+}
+
+impl From<ListedUser> for UserEntry {
+    fn from(ListedUser { name, mut rights, has_token, is_paused }: ListedUser) -> UserEntry {
+        if is_paused.is_none() {
+            let prefixes = rights.produce.iter_mut().chain(&mut rights.consume);
+            prefixes.filter(|prefix| !prefix.ends_with('*')).for_each(|prefix| prefix.push('*'));
+        }
+        UserEntry { name, rights, has_token, is_paused: is_paused.unwrap_or(false) }
+    }
+}
+
+/// Explains the answer to a well-formed request that only an earlier release could not read.
+pub(super) fn explain_unreadable(mut answer: AdminAnswer) -> AdminAnswer {
+    if let AdminAnswer::Refused { reason, message, .. } = &mut answer
+        && message.starts_with(UNREADABLE)
+    {
+        Refusal::VotersTooOld.code().clone_into(reason);
+        "a voter or node that was asked runs a release that cannot make this change; finish the \
+         upgrade first"
+            .clone_into(message);
+    }
+    answer
 }
 
 pub(super) async fn list(State(source): State<Source>) -> Response {
-    let Some(users) = source.view().map(|view| view.users()) else { return no_metadata() };
+    let Some(view) = source.view() else { return no_metadata() };
+    let users = view.users();
     let entries = users.iter().map(|user| UserEntry {
         name: user.name.clone(),
         rights: user.rights.clone(),
         has_token: user.verifier.is_some(),
+        is_paused: view.paused_users().is_some(),
     });
     Json(entries.collect::<Vec<_>>()).into_response()
 }
@@ -63,22 +107,40 @@ pub(super) async fn change(
     query: ChangeParameters,
     body: Bytes,
 ) -> Response {
-    let UserRequest { change, dry_run, operation_id } = match serde_json::from_slice(&body) {
+    let UserRequest { change, dry_run, operation_id, .. } = match serde_json::from_slice(&body) {
         Ok(request) => request,
         // The parser's message may quote a secret that was put in the wrong place.
         Err(error) => {
             let line = error.line();
             let column = error.column();
-            return bad_request(&format!(
-                "the body is not a change of a user; see {line}:{column}"
-            ));
+            return bad_request(&format!("{UNREADABLE}; see {line}:{column}"));
         }
     };
     match Terms::of(query, operation_id, dry_run) {
         Ok(Terms { operation_id, dry_run, deadline }) => {
-            let request = UserRequest { change, dry_run, operation_id };
+            let request = UserRequest { dry_run, operation_id, ..UserRequest::new(change) };
             to_response(source.change_user(request, deadline).await)
         }
         Err(message) => bad_request(&message),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn prefixes_that_release_0_4_0_lists_get_their_star() {
+        let mut listed =
+            json!({ "name": "u", "rights": { "consume": ["s", "*"] }, "has_token": true });
+        let consume = |listed: &serde_json::Value| {
+            UserEntry::from(ListedUser::deserialize(listed).unwrap()).rights.consume
+        };
+
+        assert_eq!(consume(&listed), ["s*", "*"]);
+        listed["is_paused"] = json!(false);
+        assert_eq!(consume(&listed), ["s", "*"]);
     }
 }

@@ -111,8 +111,7 @@ impl AdminSource for VoterAdmin {
 
     fn access(&self) -> Access {
         // A halted voter's users are out of date, so it serves only members.
-        let users = self.view().map(|view| view.users()).unwrap_or_default();
-        Access::fixed(self.role.security().clone(), users)
+        Access::of_voter(self.role.security().clone(), self.view().as_deref())
     }
 
     fn consumers(&self) -> Consumers {

@@ -1,5 +1,6 @@
 //! The node's copy of the users. It follows a voter, and is stored in the file `users`, so that
-//! clients can authenticate after a restart without any voter.
+//! clients can authenticate after a restart without any voter. After a metadata recovery, the
+//! voters take the newest of the nodes' copies.
 //!
 //! It is a [state file](crate::agent::directory::state_file) with magic `PALUSER1`. A lost or
 //! corrupt file admits no user until a voter answers. A node without TLS has no copy.
@@ -14,9 +15,9 @@ use palisade_sidecar_metadata::host::files::Mode;
 use palisade_sidecar_metadata::host::task::spawn_blocking;
 use palisade_sidecar_metadata::security::{Access, Users};
 use palisade_sidecar_metadata::stop_flag::raised;
-use palisade_sidecar_metadata::wire::users::{LookupV13, TableVersion, UserTable};
-use palisade_sidecar_metadata::wire::version::VERSION_13;
-use palisade_sidecar_metadata::wire::{decode_as, encode_as};
+use palisade_sidecar_metadata::wire::users::{LookupV13, OfferAnswer, UserTable};
+use palisade_sidecar_metadata::wire::version::{VERSION_13, VERSION_18};
+use palisade_sidecar_metadata::wire::{WireError, decode_as, encode_as};
 use tokio::sync::watch;
 
 use super::context::NodeContext;
@@ -36,7 +37,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(3);
 #[derive(Debug)]
 pub(crate) struct UserCopy {
     users: watch::Sender<Arc<Users>>,
-    loaded: TableVersion,
+    loaded: UserTable,
 }
 
 impl UserCopy {
@@ -50,7 +51,7 @@ impl UserCopy {
             }
             UserTable::default()
         });
-        UserCopy { loaded: table.version(), users: watch::Sender::new(table.users) }
+        UserCopy { users: watch::Sender::new(table.users.clone()), loaded: table }
     }
 
     pub(crate) fn access(&self, context: &NodeContext) -> Access {
@@ -62,7 +63,7 @@ impl UserCopy {
         if context.security().tls().is_none() {
             return;
         }
-        let mut known = self.loaded;
+        let mut known = self.loaded.clone();
         let mut stopping = context.lifecycle().watch_stop();
         let following = async {
             for fallback in context.config().sidecars.iter().cycle() {
@@ -85,17 +86,18 @@ impl UserCopy {
         context: &NodeContext,
         quorum: &QuorumView,
         voter: &str,
-        known: &mut TableVersion,
+        known: &mut UserTable,
     ) -> Result<(), ConnectError> {
-        let request = LookupV13::WatchUsers { known: *known };
+        let must_offer_again = offer(context, voter, known).await? == OfferAnswer::Retry;
+        let request = LookupV13::WatchUsers { known: known.version() };
         let mut stream = ask_as(VERSION_13, context, voter, &request).await?;
         loop {
             let newer: Option<UserTable> = receive_as(VERSION_13, &mut stream, SILENCE_MAX).await?;
             if let Some(table) = newer {
                 self.users.send_replace(table.users.clone());
                 let path = context.config().data_directory.join(FILE_NAME);
-                let version = table.version();
-                let storing = spawn_blocking(move || store(&path, &table));
+                let stored = table.clone();
+                let storing = spawn_blocking(move || store(&path, &stored));
                 if let Err(error) = storing.await.unwrap_or_else(|error| Err(error.into())) {
                     // The next connection gets the table again. Until it is stored, a restart
                     // without voters would bring back a deleted user.
@@ -103,13 +105,38 @@ impl UserCopy {
                     tokio::time::sleep(SILENCE_MAX).await;
                     return Ok(());
                 }
-                *known = version;
+                *known = table;
             }
-            if quorum.voter().is_some_and(|better| better != voter) {
+            if must_offer_again || quorum.voter().is_some_and(|better| better != voter) {
                 return Ok(());
             }
         }
     }
+}
+
+/// Offers the node's table, if it has one, to a voter that may have been recovered.
+async fn offer(
+    context: &NodeContext,
+    voter: &str,
+    table: &UserTable,
+) -> Result<OfferAnswer, ConnectError> {
+    if *table == UserTable::default() {
+        return Ok(OfferAnswer::Taken);
+    }
+    for part in table.offers() {
+        let mut stream = match ask_as(VERSION_18, context, voter, &part).await {
+            // A voter of release 0.4.0 never pauses the users.
+            Err(ConnectError::Wire(WireError::Version { .. })) => {
+                return Ok(OfferAnswer::NotPaused);
+            }
+            asked => asked?,
+        };
+        match receive_as(VERSION_18, &mut stream, SILENCE_MAX).await? {
+            OfferAnswer::Taken => {}
+            answer => return Ok(answer),
+        }
+    }
+    Ok(OfferAnswer::Taken)
 }
 
 fn read(path: &Path) -> io::Result<UserTable> {

@@ -8,12 +8,14 @@ use std::path::Path;
 
 use anyhow::Context;
 use palisade_cli::{AdminArgs, RecoverCommand, SnapshotCommand, SnapshotRestoreArgs};
-use palisade_process::outcome::{Outcome, Refusal};
+use palisade_process::outcome::{Outcome, Refusal, UsageError};
 use palisade_process::quantities::counted;
 use palisade_sidecar::recovery::{self, RecoveryError, RestoreTarget, Survivor};
 
 use crate::new_file::SECRET;
 
+const USERS_PAUSED: &str = "any users are paused until every node has reported its own, or until you run \
+                            `palisade user confirm`";
 const RETENTION_PAUSED: &str =
     "retention is paused until you confirm its limits with `palisade recover retention`";
 
@@ -62,7 +64,7 @@ pub(crate) async fn recover(command: &RecoverCommand, json: bool) -> anyhow::Res
                 let lineage = plan.new_lineage;
                 println!("{name} is the only voter of lineage {lineage}; start it as before");
                 println!("then add new voters on empty directories with `palisade voter add`");
-                println!("{RETENTION_PAUSED}");
+                println!("{RETENTION_PAUSED}\n{USERS_PAUSED}");
             }
         }
     }
@@ -150,7 +152,7 @@ async fn restore(args: &SnapshotRestoreArgs, json: bool) -> anyhow::Result<Outco
         println!("{}", serde_json::json!({ "outcome": "restored", "lineage": lineage }));
     } else {
         println!("{} is the only voter of lineage {lineage}; start it with --join", args.name);
-        println!("{RETENTION_PAUSED}");
+        println!("{RETENTION_PAUSED}\n{USERS_PAUSED}");
     }
     Ok(Outcome::Done)
 }
@@ -159,6 +161,7 @@ async fn restore(args: &SnapshotRestoreArgs, json: bool) -> anyhow::Result<Outco
 fn classify(error: RecoveryError) -> anyhow::Error {
     match error {
         RecoveryError::Unreadable { .. } => anyhow::Error::new(error),
+        RecoveryError::BadTarget { .. } => UsageError(error.to_string()).into(),
         refusal => anyhow::Error::new(Refusal(refusal.to_string())),
     }
 }

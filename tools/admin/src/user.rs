@@ -19,6 +19,11 @@ pub(crate) async fn run(command: &UserCommand, json: bool) -> anyhow::Result<Out
     let answer = match command {
         UserCommand::List(args) => {
             let users = args.client()?.users(args.deadline).await.map_err(classify)?;
+            if users.iter().any(|user| user.is_paused) {
+                eprintln!(
+                    "these users are paused after a metadata recovery; see `palisade doctor`"
+                );
+            }
             return show(&users, json, |users| table(users));
         }
         UserCommand::Create { name, save_token: None, rights, change } => {
@@ -40,6 +45,9 @@ pub(crate) async fn run(command: &UserCommand, json: bool) -> anyhow::Result<Out
         }
         UserCommand::Delete { name, change } => {
             submit(UserChange::Delete { name: name.clone() }, change).await
+        }
+        UserCommand::Confirm { without, change } => {
+            submit(UserChange::Confirm { without: without.clone() }, change).await
         }
     };
     print_answer(&answer?, json)

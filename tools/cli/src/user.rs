@@ -48,6 +48,17 @@ pub enum UserCommand {
         #[command(flatten)]
         change: ChangeArgs,
     },
+    /// End the pause of the users after a metadata recovery, without waiting for every node.
+    ///
+    /// A missing node may be the only one that knows of a deleted user, a revoked right or a
+    /// replaced token. Review `palisade user list` first. Use a member's certificate.
+    Confirm {
+        /// Delete these users in the same step, so that they have no access in between.
+        #[arg(long, value_delimiter = ',', value_name = "NAME")]
+        without: Vec<String>,
+        #[command(flatten)]
+        change: ChangeArgs,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -58,10 +69,10 @@ pub struct RightsArgs {
     /// May read the status, the metrics and the lists, but no records.
     #[arg(long)]
     pub status: bool,
-    /// May append to the streams whose names start with one of these, or to all for `*`.
-    #[arg(long, value_delimiter = ',', value_name = "PREFIX")]
+    /// May append to these streams. A name that ends in `*` is a prefix, and `*` is all streams.
+    #[arg(long, value_delimiter = ',', value_name = "STREAM")]
     pub produce: Vec<String>,
     /// May read such streams, receive from such queues, and manage their consumer groups.
-    #[arg(long, value_delimiter = ',', value_name = "PREFIX")]
+    #[arg(long, value_delimiter = ',', value_name = "STREAM")]
     pub consume: Vec<String>,
 }

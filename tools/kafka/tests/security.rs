@@ -177,8 +177,8 @@ fn only_an_administrator_changes_topics() {
 #[test]
 fn rights_on_topics_follow_the_names_and_prefixes() {
     let secured = Secured::start();
-    let reader = &mut secured.user("reader", json!({ "consume": ["mi"] }));
-    let writer = &mut secured.user("writer", json!({ "produce": ["mi"] }));
+    let reader = &mut secured.user("reader", json!({ "consume": ["mi*"] }));
+    let writer = &mut secured.user("writer", json!({ "produce": ["mine", "othe"] }));
     let commit = |name: &str| {
         let topic = p::CommitTopic { name: name.into(), partitions: vec![Default::default()] };
         with!(OffsetCommitRequest { group_id: "g", topics: [topic] })
@@ -325,7 +325,7 @@ fn group_without_members_is_protected_by_the_topics_of_its_commits() {
 #[test]
 fn acls_show_the_rights_and_cannot_be_changed() {
     let secured = Secured::start();
-    let mut user = secured.user("app", json!({"produce": ["mi"], "consume": ["*"]}));
+    let mut user = secured.user("app", json!({"produce": ["mi*", "oth"], "consume": ["*"]}));
     let mut member = secured.connect(Some("local"));
     // The numbers are those of the resource type, the pattern type and the operation.
     let filter = |resource_type, name: Option<&'static str>, pattern_type, operation| {
@@ -347,7 +347,10 @@ fn acls_show_the_rights_and_cannot_be_changed() {
         all.collect::<Vec<_>>()
     };
 
-    assert_eq!(found(filter(1, None, 1, 1)), ["2 * 3 [3, 10]", "2 mi 4 [4, 10]", "3 * 3 [3]"]);
+    assert_eq!(
+        found(filter(1, None, 1, 1)),
+        ["2 * 3 [3, 10]", "2 mi 4 [4, 10]", "2 oth 3 [4, 10]", "3 * 3 [3]"]
+    );
     assert_eq!(found(filter(2, Some("mine"), 2, 4)), ["2 mi 4 [4]"]);
     assert_eq!(found(filter(2, Some("other"), 2, 1)), ["2 * 3 [3, 10]"]);
     assert_eq!(found(filter(2, Some("mine"), 3, 1)), [""; 0]);

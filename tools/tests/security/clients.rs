@@ -89,9 +89,9 @@ fn admin_api_refuses_strangers_and_too_few_rights_and_logs_who_made_a_change() {
 fn data_port_refuses_strangers_and_too_few_rights() {
     let secured = Secured::formed(1, 1);
     secured.add_user("both", "--produce orders --consume orders");
-    secured.add_user("writer", "--produce orders");
-    secured.add_user("reader", "--consume orders");
-    secured.add_user("near", "--produce orders. --consume orders.");
+    secured.add_user("writer", "--produce orders*");
+    secured.add_user("reader", "--consume orders,orders-j*");
+    secured.add_user("near", "--produce orders.*,order --consume orders.*,order");
     secured.done(MEMBER, "stream create orders", "");
     secured.done(MEMBER, "stream create orders-jobs --kind queue", "");
     let nodes = format!("--nodes {} --deadline 2s", secured.cluster.address("n1"));
@@ -123,6 +123,10 @@ fn data_port_refuses_strangers_and_too_few_rights() {
     );
     assert!(secured.done(As::Token("reader"), "queue receive orders-jobs", "").contains("job"));
     refuses(As::Token("near"), "consume orders.__groups", "may not");
+    for command in ["produce orders-jobs", "queue receive orders-jobs"] {
+        refuses(As::Token("both"), command, "may not");
+    }
+    assert!(secured.done(MEMBER, "user list", "").contains("orders,orders-j*"));
 }
 
 #[test]

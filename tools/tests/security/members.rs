@@ -171,5 +171,6 @@ fn recovery_does_not_take_voters_that_refuse_it_for_lost() {
     ["v1", "v2"].into_iter().for_each(|name| secured.cluster.kill(name));
     secured.done(As::Certificate("v3"), &apply, "");
     secured.cluster.start("v3");
+    secured.until_done(MEMBER, "v3", "user confirm");
     secured.until_done(As::Token("root"), "v3", "user create later");
 }

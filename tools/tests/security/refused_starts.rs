@@ -60,6 +60,8 @@ fn invalid_name_ends_a_member_at_once() {
     for name in ["east\u{1b}[2J\nwest", "a/b", &"x".repeat(64)] {
         assert_refused(&pki, &format!("{voter} --name {name}"), "name");
         assert_refused(&pki, &format!("{node} --name {name}"), "--name");
+        let restore = "snapshot restore saved --data-dir data --listen 127.0.0.1:1";
+        assert_refused(&pki, &format!("{restore} --name {name}"), "--name");
         for (member, flag) in [(&voter, "--failure-domain"), (&node, "--rack"), (&node, "--host")] {
             assert_refused(&pki, &format!("{member} --name m {flag} {name}"), flag);
         }

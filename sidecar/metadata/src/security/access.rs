@@ -9,6 +9,7 @@ use super::caller::Caller;
 use super::settings::Security;
 use super::token::{Token, Verifier};
 use super::users::Users;
+use crate::state::View;
 
 /// Why a client is refused. No variant contains a secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -29,6 +30,12 @@ pub enum AccessError {
         /// The name in the certificate.
         name: String,
     },
+    /// A metadata recovery may have brought back deleted users, so this voter admits only members.
+    #[error(
+        "users are paused after a metadata recovery; with a member's certificate, review `palisade \
+         user list` and run `palisade user confirm`"
+    )]
+    UsersPaused,
     /// The user lacks a right.
     #[error("{who} may not {action}")]
     Denied {
@@ -44,6 +51,7 @@ pub enum AccessError {
 pub struct Access {
     security: Security,
     users: watch::Receiver<Arc<Users>>,
+    is_paused: bool,
 }
 
 impl Default for Access {
@@ -56,13 +64,22 @@ impl Default for Access {
 impl Access {
     #[doc(hidden)]
     pub fn new(security: Security, users: watch::Receiver<Arc<Users>>) -> Access {
-        Access { security, users }
+        Access { security, users, is_paused: false }
     }
 
     /// Uses a table that does not change, which is enough for one request.
     #[doc(hidden)]
     pub fn fixed(security: Security, users: Arc<Users>) -> Access {
         Access::new(security, watch::channel(users).1)
+    }
+
+    /// Returns the access of a voter with this metadata, for one request. A voter without usable
+    /// metadata, or whose users are paused, admits no user.
+    #[must_use]
+    pub fn of_voter(security: Security, view: Option<&View>) -> Access {
+        let is_paused = view.is_some_and(|view| view.paused_users().is_some());
+        let users = view.filter(|_| !is_paused).map(View::users).unwrap_or_default();
+        Access { is_paused, ..Access::fixed(security, users) }
     }
 
     /// Returns the process's settings.
@@ -88,6 +105,9 @@ impl Access {
             }
             // A proxy in front of a port without TLS may add credentials of its own.
             (PeerIdentity::Plaintext, _) => Ok(Caller::unrestricted("anonymous")),
+            (PeerIdentity::User(_), None) | (_, Some(_)) if self.is_paused && is_required => {
+                Err(AccessError::UsersPaused)
+            }
             (_, Some(token)) => self.with_token(token).ok_or(AccessError::BadCredentials),
             (PeerIdentity::Member(name), None) => {
                 Ok(Caller::unrestricted(&format!("member {name}")))

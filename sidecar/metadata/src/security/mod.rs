@@ -2,6 +2,7 @@
 
 mod access;
 mod caller;
+mod pattern;
 mod rights;
 mod scram;
 mod settings;
@@ -12,6 +13,7 @@ pub use access::{Access, AccessError};
 pub use caller::{Caller, Permissions};
 #[doc(inline)]
 pub use palisade_engine::io::tls::{MEMBER_UNIT, PeerIdentity, Tls, TlsError, TlsFiles, TlsMode};
+pub(crate) use rights::RightsRules;
 pub use rights::{Action, Rights};
 pub use scram::{ScramExchange, ScramHash};
 pub use settings::{Credentials, OpenPortError, Security};

@@ -4,11 +4,18 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The prefix that covers every stream.
-const EVERY_STREAM: &str = "*";
+use super::pattern::{self, EVERY_STREAM};
 
-/// The most bytes in all prefixes of one user, with one more for each prefix.
-const PREFIXES_BYTES_MAX: usize = 4096;
+/// The most bytes in the stored patterns of one user, with one more for each pattern.
+const PATTERNS_BYTES_MAX: usize = 4096;
+
+/// Which rights a change may give.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RightsRules {
+    /// Before metadata layout 11. A refusal is stored, so its text must not change.
+    PrefixesOnly,
+    NamesAndPrefixes,
+}
 
 /// The rights of a user. The default is none. This type is stored as it is, so a new field needs a
 /// new metadata layout.
@@ -20,9 +27,12 @@ pub struct Rights {
     pub admin: bool,
     /// May read the status, the metrics and the lists of the admin API, but no records.
     pub status: bool,
-    /// May append to the streams whose names start with one of these. `*` stands for all streams.
+    /// May append to these streams. `orders` is that stream alone, `orders*` is every stream whose
+    /// name starts so, and `*` is all streams.
+    #[serde(with = "pattern")]
     pub produce: Vec<String>,
     /// May read such streams, receive from such queues, and manage their consumer groups.
+    #[serde(with = "pattern")]
     pub consume: Vec<String>,
 }
 
@@ -42,8 +52,8 @@ pub enum Action<'a> {
     Consume(&'a str),
     /// Learning the owners and offsets of this stream. Any right on it allows that.
     Describe(&'a str),
-    /// Taking part in a broker's consumer group, which belongs to no single stream. The right to
-    /// consume any stream allows it.
+    /// Using a broker's consumer groups at all, which the right to consume any stream allows. The
+    /// broker also checks [`Consume`](Self::Consume) on the streams of each group.
     JoinGroup,
     /// Starting and ending transactions, which belong to no single stream. The right to produce to
     /// any stream allows it.
@@ -54,8 +64,8 @@ impl Rights {
     /// Returns whether these rights allow `action`.
     #[must_use]
     pub fn allow(&self, action: Action<'_>) -> bool {
-        let covers = |prefixes: &[String], stream: &str| {
-            prefixes.iter().any(|prefix| prefix == EVERY_STREAM || stream.starts_with(prefix))
+        let covers = |patterns: &[String], stream: &str| {
+            patterns.iter().any(|text| pattern::covers(text, stream))
         };
         let Rights { admin, status, produce, consume } = self;
         *admin
@@ -71,22 +81,38 @@ impl Rights {
             }
     }
 
-    /// Returns the rule that these rights break, if any. An empty prefix is refused, because an
-    /// unset shell variable would otherwise grant every stream.
-    pub(super) fn broken_rule(&self) -> Option<String> {
-        let prefixes = || self.produce.iter().chain(&self.consume);
-        if prefixes().map(|prefix| prefix.len() + 1).sum::<usize>() > PREFIXES_BYTES_MAX {
-            return Some(format!(
-                "a user's prefixes have at most {PREFIXES_BYTES_MAX} bytes in all"
-            ));
+    /// Returns the patterns of both rights on streams.
+    pub(super) fn patterns(&self) -> impl Iterator<Item = &String> {
+        self.produce.iter().chain(&self.consume)
+    }
+
+    /// Returns the rule that these rights break, if any. An empty pattern is refused, because it is
+    /// most likely an unset shell variable.
+    pub(super) fn broken_rule(&self, rules: RightsRules) -> Option<String> {
+        let mut stored = self.patterns().map(|text| pattern::to_stored(text));
+        let bytes = self.patterns().map(|text| pattern::to_stored(text).len() + 1).sum::<usize>();
+        match (rules, bytes > PATTERNS_BYTES_MAX) {
+            (RightsRules::PrefixesOnly, true) => {
+                Some(format!("a user's prefixes have at most {PATTERNS_BYTES_MAX} bytes in all"))
+            }
+            (RightsRules::PrefixesOnly, false) => {
+                let text = stored.find(|text| text != EVERY_STREAM && !pattern::is_name(text))?;
+                Some(format!(
+                    "{text:?} is neither the start of a stream's name, nor `*` for all streams"
+                ))
+            }
+            (RightsRules::NamesAndPrefixes, true) => Some(format!(
+                "the names and prefixes in a user's rights have at most {PATTERNS_BYTES_MAX} bytes \
+                 in all"
+            )),
+            (RightsRules::NamesAndPrefixes, false) => {
+                let text = self.patterns().find(|text| !pattern::is_valid(text))?;
+                Some(format!(
+                    "{text:?} is not a stream's name, the start of one followed by `*`, or `*` for \
+                     all streams"
+                ))
+            }
         }
-        let is_name = |prefix: &str| {
-            !prefix.is_empty()
-                && prefix.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
-        };
-        prefixes().find(|prefix| *prefix != EVERY_STREAM && !is_name(prefix)).map(|prefix| {
-            format!("{prefix:?} is neither the start of a stream's name, nor `*` for all streams")
-        })
     }
 }
 
@@ -128,7 +154,7 @@ mod tests {
         ];
         let allowed = |rights: Rights| all.map(|action| u8::from(rights.allow(action)));
         let none = Rights::default;
-        let orders = || vec!["orders".to_owned()];
+        let orders = || vec!["orders*".to_owned()];
 
         assert_eq!(allowed(none()), [0; 10]);
         assert_eq!(allowed(Rights { admin: true, ..none() }), [1; 10]);
@@ -140,14 +166,14 @@ mod tests {
     }
 
     #[test]
-    fn empty_prefix_wildcard_and_long_list_are_refused() {
+    fn empty_pattern_inner_star_and_long_list_are_refused() {
         let rule = |consume: &[&str]| {
             let consume = consume.iter().map(|it| (*it).to_owned()).collect();
-            Rights { consume, ..Rights::default() }.broken_rule()
+            Rights { consume, ..Rights::default() }.broken_rule(RightsRules::NamesAndPrefixes)
         };
 
-        assert_eq!([rule(&["*", "a.b-c_"]), rule(&["a"; 2048])], [None, None]);
-        for bad in [&[""][..], &["orders*"], &["a b"], &["a"; 2049]] {
+        assert_eq!([rule(&["*", "a.b-c_", "a*"]), rule(&["a*"; 2048])], [None, None]);
+        for bad in [&[""][..], &["*a"], &["a**"], &["**"], &["=a"], &["a b"], &["a*"; 2049]] {
             assert!(rule(bad).is_some(), "{bad:?}");
         }
     }

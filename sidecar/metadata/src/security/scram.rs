@@ -177,7 +177,7 @@ impl ScramHash {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::security::{Rights, Security, User, UserChange, Users};
+    use crate::security::{Rights, RightsRules, Security, User, UserChange, Users};
 
     /// The values of the example in RFC 7677, section 3.
     const NONCE: &str = "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0";
@@ -193,7 +193,8 @@ mod tests {
             "scram_sha512": ScramKeys::with_salt(ScramHash::Sha512, "pencil", salt),
         }));
         let user = User::new("user", Rights::default(), Some(verifier.unwrap()));
-        let users = Users::default().changed(&UserChange::Create(user), 1).unwrap();
+        let rules = RightsRules::NamesAndPrefixes;
+        let users = Users::default().changed(&UserChange::Create(user), 1, rules).unwrap();
         Access::fixed(Security::default(), users.into())
     }
 

@@ -6,10 +6,13 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::rights::Rights;
+use super::pattern::{self, EVERY_STREAM};
+use super::rights::{Rights, RightsRules};
 use super::token::{TokenError, Verifier};
+use crate::state::{DEFAULTS_LAYOUT, USERS_LAYOUT};
+use crate::wire::users::UserOffer;
 
-/// The most users. With the limit on prefixes, the whole table fits one message to a node.
+/// The most users. With the limit on rights, the whole table fits one message to a node.
 pub const USERS_MAX: usize = 1000;
 
 /// The longest name, which is also the limit of a certificate's common name. Source: RFC 5280.
@@ -54,13 +57,18 @@ pub enum UserChange {
         /// The user.
         name: String,
     },
+    /// Ends the pause of the users that a metadata recovery has begun, if it has not ended yet.
+    Confirm {
+        /// The users to delete first.
+        without: Vec<String>,
+    },
 }
 
 /// Why a change was refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum UserError {
-    Exists,
-    NotFound,
+    Exists { name: String },
+    NotFound { name: String },
     TooMany,
     Invalid { rule: String },
 }
@@ -80,18 +88,18 @@ impl User {
         User { name: name.to_owned(), rights, verifier }
     }
 
-    fn check(&self) -> Result<(), UserError> {
+    fn check(&self, rules: RightsRules) -> Result<(), UserError> {
         let is_malformed = self.verifier.as_ref().is_some_and(|it| !it.is_well_formed());
         let rule = (!is_user_name(&self.name))
             .then(|| TokenError::BadName.to_string())
             .or_else(|| is_malformed.then(|| "the token's hashes have a wrong length".to_owned()))
-            .or_else(|| self.rights.broken_rule());
+            .or_else(|| self.rights.broken_rule(rules));
         rule.map_or(Ok(()), |rule| Err(UserError::Invalid { rule }))
     }
 }
 
 impl UserChange {
-    /// Returns the name of the user.
+    /// Returns the name of the user, which is empty for [`Confirm`](Self::Confirm).
     #[must_use]
     pub fn name(&self) -> &str {
         match self {
@@ -99,6 +107,35 @@ impl UserChange {
             | UserChange::SetRights { name, .. }
             | UserChange::SetToken { name, .. }
             | UserChange::Delete { name } => name,
+            UserChange::Confirm { .. } => "",
+        }
+    }
+
+    fn rights(&self) -> Option<&Rights> {
+        match self {
+            UserChange::Create(User { rights, .. }) | UserChange::SetRights { rights, .. } => {
+                Some(rights)
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns whether the change gives a right on some streams, rather than on all or none.
+    #[must_use]
+    pub fn names_streams(&self) -> bool {
+        self.rights().is_some_and(|rights| rights.patterns().any(|text| text != EVERY_STREAM))
+    }
+
+    /// Returns the metadata layout that every voter must read.
+    #[must_use]
+    pub fn layout(&self) -> u8 {
+        let names_one_stream = self
+            .rights()
+            .is_some_and(|rights| rights.patterns().any(|text| pattern::is_name(text)));
+        if names_one_stream || matches!(self, UserChange::Confirm { .. }) {
+            DEFAULTS_LAYOUT
+        } else {
+            USERS_LAYOUT
         }
     }
 
@@ -112,7 +149,9 @@ impl UserChange {
                 })
             }
             UserChange::SetToken { name, .. } => json!({ "set_token": { "name": name } }),
-            UserChange::SetRights { .. } | UserChange::Delete { .. } => json!(self),
+            UserChange::SetRights { .. }
+            | UserChange::Delete { .. }
+            | UserChange::Confirm { .. } => json!(self),
         }
     }
 }
@@ -121,6 +160,10 @@ impl UserChange {
 impl Users {
     pub(crate) fn version(&self) -> u64 {
         self.version
+    }
+
+    pub(crate) fn set_version(&mut self, index: u64) {
+        self.version = index;
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&Arc<User>> {
@@ -132,25 +175,50 @@ impl Users {
     }
 
     /// Returns the table after the change at the log index `index`.
-    pub(crate) fn changed(&self, change: &UserChange, index: u64) -> Result<Users, UserError> {
+    pub(crate) fn changed(
+        &self,
+        change: &UserChange,
+        index: u64,
+        rules: RightsRules,
+    ) -> Result<Users, UserError> {
+        let name = change.name().to_owned();
         let user = match (change.clone(), self.get(change.name()).map(|it| User::clone(it))) {
-            (UserChange::Create(_), Some(_)) => return Err(UserError::Exists),
+            (UserChange::Confirm { without }, _) => return self.without(&without, index),
+            (UserChange::Create(_), Some(_)) => return Err(UserError::Exists { name }),
             (UserChange::Create(_), None) if self.by_name.len() >= USERS_MAX => {
                 return Err(UserError::TooMany);
             }
             (UserChange::Create(user), None) => Some(user),
-            (_, None) => return Err(UserError::NotFound),
+            (_, None) => return Err(UserError::NotFound { name }),
             (UserChange::SetRights { rights, .. }, Some(old)) => Some(User { rights, ..old }),
             (UserChange::SetToken { verifier, .. }, Some(old)) => {
                 Some(User { verifier: Some(verifier), ..old })
             }
             (UserChange::Delete { .. }, Some(_)) => None,
         };
-        user.as_ref().map(User::check).transpose()?;
+        user.as_ref().map(|user| user.check(rules)).transpose()?;
         let mut by_name = self.by_name.clone();
         by_name.remove(change.name());
         by_name.extend(user.map(|user| (user.name.clone(), Arc::new(user))));
         Ok(Users { version: index, by_name })
+    }
+
+    /// Returns the table without the users `names`, as changed at the log index `index`.
+    fn without(&self, names: &[String], index: u64) -> Result<Users, UserError> {
+        if let Some(name) = names.iter().find(|name| self.get(name).is_none()) {
+            return Err(UserError::NotFound { name: name.clone() });
+        }
+        let mut by_name = self.by_name.clone();
+        by_name.retain(|name, _| !names.contains(name));
+        Ok(Users { version: index, by_name })
+    }
+
+    /// Returns the table in which the names of an offer's range are as in that offer.
+    pub(crate) fn with_offer(&self, offer: &UserOffer) -> Users {
+        let mut by_name = self.by_name.clone();
+        by_name.retain(|name, _| !offer.spans(name));
+        by_name.extend(offer.users.iter().map(|user| (user.name.clone(), Arc::new(user.clone()))));
+        Users { version: offer.version.1, by_name }
     }
 }
 
@@ -165,25 +233,28 @@ mod tests {
     use crate::security::Token;
     use crate::wire::frame::MESSAGE_BYTES_MAX;
 
+    const RULES: RightsRules = RightsRules::NamesAndPrefixes;
+
     #[test]
     fn full_table_refuses_one_more_user_and_fits_one_message() {
         let verifier = Token::generate("u").unwrap().verifier();
-        let rights = Rights { produce: vec!["p".repeat(127); 32], ..Rights::default() };
+        let rights = Rights { produce: vec!["p".repeat(126); 32], ..Rights::default() };
         let create = |number: usize| {
             let name = format!("{number:064}");
             UserChange::Create(User::new(&name, rights.clone(), Some(verifier.clone())))
         };
 
-        let full = (0..USERS_MAX).try_fold(Users::default(), |it, n| it.changed(&create(n), 1));
+        let full = (0..USERS_MAX)
+            .try_fold(Users::default(), |users, number| users.changed(&create(number), 1, RULES));
 
         let full = full.unwrap();
-        assert_eq!(full.changed(&create(USERS_MAX), 2), Err(UserError::TooMany));
+        assert_eq!(full.changed(&create(USERS_MAX), 2, RULES), Err(UserError::TooMany));
         assert!(postcard::to_stdvec(&full).unwrap().len() < MESSAGE_BYTES_MAX);
     }
 
     #[test]
     fn users_keep_their_bytes() {
-        let produce = vec!["p".to_owned()];
+        let produce = vec!["p*".to_owned()];
         let consume = vec!["c".to_owned()];
         let create = UserChange::Create(User::new(
             "u",
@@ -191,9 +262,9 @@ mod tests {
             None,
         ));
 
-        let users = Users::default().changed(&create, 7).unwrap();
+        let users = Users::default().changed(&create, 7, RULES).unwrap();
 
-        let user = b"\x01u\x01\x00\x01\x01p\x01\x01c\x00";
+        let user = b"\x01u\x01\x00\x01\x01p\x01\x02=c\x00";
         assert_eq!(postcard::to_stdvec(&create).unwrap(), [&b"\x00"[..], user].concat());
         assert_eq!(postcard::to_stdvec(&users).unwrap(), [&b"\x07\x01\x01u"[..], user].concat());
     }

@@ -15,6 +15,7 @@ use super::queues::Creation;
 use super::replication::SetChange;
 use super::shared_map::SharedMap;
 use super::view::View;
+use crate::wire::users::UserOffer;
 
 /// The maximum number of storage ids that are tracked per node.
 const STORAGES_MAX: usize = 16;
@@ -51,6 +52,13 @@ pub enum DirectoryCommand {
         incarnation: u64,
         /// The newest wire version that it supports.
         version: u8,
+    },
+    /// Takes a part of a node's users while they are paused, which they are only in layout 11.
+    OfferUsers {
+        /// The node's name.
+        node: String,
+        /// The part.
+        offer: UserOffer,
     },
 }
 

@@ -29,6 +29,7 @@ mod node;
 mod operation_log;
 mod outcome;
 mod paused_retention;
+mod paused_users;
 mod placement;
 pub(crate) mod position;
 #[cfg(test)]
@@ -46,6 +47,8 @@ mod shared_map;
 mod spare_streams;
 mod stream;
 mod transactions;
+#[cfg(test)]
+mod user_tests;
 pub mod version1;
 mod view;
 mod work;
@@ -83,6 +86,7 @@ pub use node::{Duty, Node};
 pub use outcome::{Done, Operation, Outcome};
 #[doc(hidden)]
 pub use paused_retention::{PAUSED_RETENTION_LABEL, PausedRetention};
+pub use paused_users::PausedUsers;
 pub use placement::Location;
 #[doc(hidden)]
 pub use queues::Creation;

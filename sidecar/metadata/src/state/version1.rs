@@ -298,6 +298,7 @@ impl From<View> for view::View {
             declarations: None,
             safeguards: None,
             versions: None,
+            paused_users: None,
             derived: view::Derived::default(),
             spare_streams: super::spare_streams::SpareStreams::default(),
         }

@@ -87,6 +87,9 @@ pub struct View {
     /// `None` before layout 10.
     #[serde(skip)]
     pub(super) versions: Option<NodeVersions>,
+    /// Stored last, in layout 11. `None` unless a recovery has paused the users.
+    #[serde(skip)]
+    pub(super) paused_users: Option<super::PausedUsers>,
     #[serde(skip)]
     pub(super) derived: Derived,
     #[serde(skip)]
@@ -159,10 +162,13 @@ impl View {
                     (Some(declarations), Some(safeguards))
                         if let Some(versions) = &self.versions =>
                     {
-                        codec::encode_as(
-                            layout,
-                            &(self, tables, declarations, safeguards, versions),
-                        )
+                        let earlier = (self, tables, declarations, safeguards, versions);
+                        match layout {
+                            DEFAULTS_LAYOUT => {
+                                codec::encode_as(layout, &(earlier, &self.paused_users))
+                            }
+                            _ => codec::encode_as(layout, &earlier),
+                        }
                     }
                     (Some(declarations), Some(safeguards)) => {
                         codec::encode_as(layout, &(self, tables, declarations, safeguards))
@@ -218,13 +224,12 @@ impl View {
     pub fn decode(bytes: &[u8]) -> Result<View, DecodeError> {
         let mut view: View = match bytes.split_first() {
             Some((&layout @ (TRANSACTIONS_LAYOUT | DEFAULTS_LAYOUT), rest)) => {
-                let (
-                    view,
-                    (directories, labels, queues, users),
-                    declarations,
-                    safeguards,
-                    versions,
-                ) = codec::take(rest)?;
+                let (earlier, paused_users) = match layout {
+                    DEFAULTS_LAYOUT => codec::take(rest)?,
+                    _ => (codec::take(rest)?, None),
+                };
+                let (view, tables, declarations, safeguards, versions) = earlier;
+                let (directories, labels, queues, users) = tables;
                 View {
                     directories,
                     labels,
@@ -233,6 +238,7 @@ impl View {
                     declarations: Some(declarations),
                     safeguards: Some(safeguards),
                     versions: Some(versions),
+                    paused_users,
                     log_layout: (layout > TRANSACTIONS_LAYOUT).then_some(layout),
                     ..view
                 }

@@ -8,8 +8,9 @@ use futures_util::future::BoxFuture;
 use openraft::ServerState;
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::state::{
-    AnyProposal, Command, Configuration, Creation, DirectoryCommand, OperationId, Outcome,
-    Proposal, QUEUES_LAYOUT, Refusal, SafeguardCommand, USERS_LAYOUT, UserCommand, encode,
+    AnyProposal, Command, Configuration, Creation, DEFAULTS_LAYOUT, DirectoryCommand, OperationId,
+    Outcome, Proposal, QUEUES_LAYOUT, Refusal, SafeguardChange, SafeguardCommand, UserCommand,
+    encode,
 };
 use palisade_sidecar_metadata::status::{Answer, VoterChange, VoterRequest};
 use tokio::sync::Semaphore;
@@ -149,8 +150,18 @@ impl VoterContext {
 
     /// Proposes a change of a user from any voter, if every voter can read it.
     pub(crate) async fn propose_user(&self, command: UserCommand, deadline: Duration) -> Answer {
+        let layout = command.change.layout();
+        // The leader puts the layout in force by itself, but a new cluster may not have it yet.
+        if layout == DEFAULTS_LAYOUT && self.node.view().layout() < layout {
+            let change = SafeguardChange::BeginDefaults;
+            let begin = SafeguardCommand { operation: command.operation, change };
+            match self.propose_safeguard(begin, deadline).await {
+                Answer::Admitted { .. } => {}
+                failed => return failed,
+            }
+        }
         let command = Box::new(command);
-        match self.check_layout(USERS_LAYOUT).and_then(|()| self.checked_size(&command)) {
+        match self.check_layout(layout).and_then(|()| self.checked_size(&command)) {
             Ok(bytes) => self.submit(LeaderRequest::User { command, bytes }, deadline).await,
             Err(refused) => refused,
         }

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use futures_util::future::BoxFuture;
 use palisade_sidecar_metadata::security::Credentials;
-use palisade_sidecar_metadata::state::{Recovery, View};
+use palisade_sidecar_metadata::state::{Recovery, Refusal, View};
 use serde::{Deserialize, Serialize};
 
 use super::liveness::check_no_majority;
@@ -86,6 +86,12 @@ pub enum RecoveryError {
     ClusterIsThere {
         /// The voters that responded.
         live: Vec<String>,
+    },
+    /// The name or the address of the restored voter is invalid.
+    #[error("check --name and --listen: {reason}")]
+    BadTarget {
+        /// The rule that is broken.
+        reason: Refusal,
     },
     /// The target directory of a restore is not empty.
     #[error("{path} is not empty; a snapshot is restored to an empty directory")]

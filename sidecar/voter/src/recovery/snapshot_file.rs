@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use futures_util::future::BoxFuture;
 use palisade_sidecar_metadata::host;
+use palisade_sidecar_metadata::state::name::{check_address, check_node_name};
 use palisade_sidecar_metadata::state::{Recovery, View};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -100,6 +101,8 @@ fn restore_boxed<'a>(
 }
 
 async fn restore_directory(file: &Path, target: &RestoreTarget) -> Result<u64, RecoveryError> {
+    let checked = check_node_name(&target.name).and_then(|()| check_address(&target.address));
+    checked.map_err(|reason| RecoveryError::BadTarget { reason })?;
     let (summary, view, meta) = read(file)?;
     let path = &target.data_dir;
     if summary.cluster.is_none() {

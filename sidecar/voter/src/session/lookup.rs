@@ -15,7 +15,7 @@ use palisade_sidecar_metadata::wire::session::{
     Lookup, LookupAnswer, MetadataPoint, PartitionOwner, StreamOwners,
 };
 use palisade_sidecar_metadata::wire::version::{
-    VERSION_10, VERSION_11, VERSION_12, VERSION_13, VERSION_17, Versioned,
+    VERSION_10, VERSION_11, VERSION_12, VERSION_13, VERSION_17, VERSION_18, Versioned,
 };
 use palisade_sidecar_metadata::wire::{WireError, decode_as, encode_as};
 
@@ -75,6 +75,11 @@ async fn answer(
     if frame.first() == Some(&VERSION_17) {
         let answer = super::transactions::answer(context, decode_as(VERSION_17, &frame)?).await;
         return send_encoded(stream, &encode_as(VERSION_17, &answer)).await;
+    }
+    if frame.first() == Some(&VERSION_18) {
+        let offer = decode_as(VERSION_18, &frame)?;
+        let answer = super::users::take_offer(context, &hello.name, offer).await;
+        return send_encoded(stream, &encode_as(VERSION_18, &answer)).await;
     }
     let answer = match Versioned::<Lookup, LookupV10>::decode(&frame)? {
         Versioned::V9(Lookup::Stream { name }) => {

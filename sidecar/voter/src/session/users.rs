@@ -1,10 +1,13 @@
-//! Sends a node the users, and again after each change, on a lookup connection.
+//! Sends a node the users, and again after each change, on a lookup connection. After a
+//! recovery, it takes the node's own table.
 
 use std::time::Duration;
 
 use palisade_sidecar_metadata::net::stream::Stream;
+use palisade_sidecar_metadata::state::DirectoryCommand;
+use palisade_sidecar_metadata::status::Answer;
 use palisade_sidecar_metadata::wire::frame::{send_encoded, within};
-use palisade_sidecar_metadata::wire::users::{LookupV13, UserTable};
+use palisade_sidecar_metadata::wire::users::{LookupV13, OfferAnswer, UserOffer, UserTable};
 use palisade_sidecar_metadata::wire::version::VERSION_13;
 use palisade_sidecar_metadata::wire::{WireError, encode_as};
 use tokio::time::{Instant, timeout};
@@ -26,7 +29,7 @@ pub(super) async fn feed(
     // A halted voter's metadata may differ from the cluster's.
     while context.role.halted().is_none() {
         applied.borrow_and_update();
-        let newer = Some(UserTable::of(&context.role.view())).filter(|it| it.version() > known);
+        let newer = UserTable::newer_than(known, &context.role.view());
         if newer.is_some() || sent_at.elapsed() >= HEARTBEAT_INTERVAL {
             within(SEND_TIMEOUT, send_encoded(stream, &encode_as(VERSION_13, &newer))).await?;
             (known, sent_at) = (newer.map_or(known, |table| table.version()), Instant::now());
@@ -36,4 +39,21 @@ pub(super) async fn feed(
         }
     }
     Err(WireError::Closed)
+}
+
+/// Commits a part of a node's table, if the users are paused and this voter leads.
+pub(super) async fn take_offer(
+    context: &SessionContext,
+    node: &str,
+    offer: UserOffer,
+) -> OfferAnswer {
+    if context.role.view().paused_users().is_none() {
+        return OfferAnswer::NotPaused;
+    }
+    let Ok(confirmed) = context.confirm().await else { return OfferAnswer::Retry };
+    let command = DirectoryCommand::OfferUsers { node: node.to_owned(), offer };
+    match context.role.propose_directory_in(confirmed.term, command, context.timings.lease).await {
+        Answer::Admitted { .. } => OfferAnswer::Taken,
+        _ => OfferAnswer::Retry,
+    }
 }

@@ -32,6 +32,7 @@ impl View {
             &DirectoryCommand::NoteVersion { node, incarnation, version } => {
                 Ok(self.note_version(node, incarnation, version))
             }
+            DirectoryCommand::OfferUsers { node, offer } => Ok(self.take_user_offer(node, offer)),
             DirectoryCommand::NoteStamps(stamps) => {
                 for &(node, incarnation, stamp) in stamps {
                     let run = self.node(node).filter(|node| node.incarnation == incarnation);

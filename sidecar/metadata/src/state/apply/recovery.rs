@@ -53,6 +53,7 @@ impl View {
     pub fn begin_lineage(&mut self, recovery: Recovery) {
         assert!(recovery.lineage > self.lineage, "lineages only increase");
         assert!(recovery.index > self.index, "indexes only increase");
+        self.pause_users();
         self.lineage = recovery.lineage;
         self.index = recovery.index;
         self.voters.retain(|name, _| *name == recovery.voter);

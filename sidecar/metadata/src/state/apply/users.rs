@@ -1,15 +1,16 @@
-//! Changes the users.
+//! Changes the users, and pauses them after a metadata recovery.
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::security::{USERS_MAX, UserChange, UserError};
+use crate::security::{RightsRules, USERS_MAX, UserChange, UserError};
 use crate::state::id::OperationId;
 use crate::state::outcome::{Done, Outcome};
 use crate::state::refusal::Refusal;
 use crate::state::view::View;
-use crate::state::{codec, name};
+use crate::state::{DEFAULTS_LAYOUT, Duty, Node, PausedUsers, codec, name};
+use crate::wire::users::UserOffer;
 
 /// A change of a user. Its outcome is recorded under its operation id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +25,9 @@ impl View {
     pub(super) fn apply_user_command(&mut self, command: &UserCommand) -> Outcome {
         // Even a refused change is in the log, which only a voter with layout 6 can read.
         self.users.get_or_insert_default();
+        if let UserChange::Confirm { .. } = command.change {
+            self.begin_defaults();
+        }
         let encoded = codec::encode(&command.change);
         self.recorded(command.operation, &encoded, |view| (view.change_user(&command.change), None))
     }
@@ -31,22 +35,65 @@ impl View {
     /// Returns the outcome that a change would have now, without applying it.
     #[doc(hidden)]
     pub fn dry_run_user_change(&self, change: &UserChange) -> Outcome {
-        self.clone().change_user(change).map_or_else(Outcome::Refused, Outcome::Done)
+        let mut trial = self.clone();
+        trial.begin_defaults();
+        trial.change_user(change).map_or_else(Outcome::Refused, Outcome::Done)
     }
 
     fn change_user(&mut self, change: &UserChange) -> Result<Done, Refusal> {
-        let users = self.users().changed(change, self.index).map_err(|error| {
-            let name = name::shorten(change.name());
-            match error {
-                UserError::Exists => Refusal::UserExists { name },
-                UserError::NotFound => Refusal::UserNotFound { name },
-                UserError::Invalid { rule } => Refusal::BadUser { rule },
-                UserError::TooMany => {
-                    Refusal::LimitReached { limit: "users".into(), value: USERS_MAX as u64 }
-                }
-            }
-        })?;
+        // A node's newer table would undo the change, and the nodes would not get it.
+        if self.paused_users.is_some() && !matches!(change, UserChange::Confirm { .. }) {
+            let rule = "users are paused after a metadata recovery; review `palisade user list`, \
+                        and run `palisade user confirm` first";
+            return Err(Refusal::BadChange { rule: rule.to_owned() });
+        }
+        let rules = if self.layout() >= DEFAULTS_LAYOUT {
+            RightsRules::NamesAndPrefixes
+        } else {
+            RightsRules::PrefixesOnly
+        };
+        let users = self.users().changed(change, self.index, rules).map_err(refusal_of)?;
         self.users = Some(Arc::new(users));
+        self.paused_users = None;
         Ok(Done::Nothing)
+    }
+
+    /// Returns the state of the pause that a metadata recovery has begun, until it ends.
+    #[must_use]
+    pub fn paused_users(&self) -> Option<&PausedUsers> {
+        self.paused_users.as_ref()
+    }
+
+    /// Pauses the users of the current lineage, which is about to end. Without users, a recovery
+    /// has no access to give back.
+    pub(super) fn pause_users(&mut self) {
+        if self.paused_users.is_some() || self.users().iter().next().is_none() {
+            return;
+        }
+        self.begin_defaults();
+        let is_member = |node: &&Node| !matches!(node.duty, Duty::Retired | Duty::Waiting);
+        let awaited = self.nodes().filter(is_member).map(|node| node.name.clone()).collect();
+        self.paused_users = Some(PausedUsers::new(self.lineage, awaited));
+    }
+
+    pub(super) fn take_user_offer(&mut self, node: &str, offer: &UserOffer) -> Done {
+        if let (Some(paused), Some(users)) = (&mut self.paused_users, &mut self.users)
+            && paused.take(Arc::make_mut(users), node, offer)
+        {
+            Arc::make_mut(users).set_version(self.index);
+            self.paused_users = None;
+        }
+        Done::Nothing
+    }
+}
+
+fn refusal_of(error: UserError) -> Refusal {
+    match error {
+        UserError::Exists { name } => Refusal::UserExists { name: name::shorten(&name) },
+        UserError::NotFound { name } => Refusal::UserNotFound { name: name::shorten(&name) },
+        UserError::Invalid { rule } => Refusal::BadUser { rule },
+        UserError::TooMany => {
+            Refusal::LimitReached { limit: "users".into(), value: USERS_MAX as u64 }
+        }
     }
 }

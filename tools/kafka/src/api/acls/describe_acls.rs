@@ -133,8 +133,10 @@ impl DescribeAclsRequest {
 fn grants(rights: &Rights) -> BTreeSet<(Pattern<'_>, i8)> {
     let mut grants = BTreeSet::new();
     let mut allow = |resource_type, name, operations: &[i8]| {
-        let is_prefix = resource_type == TOPIC && name != EVERY;
-        let pattern_type = if is_prefix { PREFIXED } else { LITERAL };
+        let (name, pattern_type) = match str::strip_suffix(name, '*') {
+            None | Some("") => (name, LITERAL),
+            Some(prefix) => (prefix, PREFIXED),
+        };
         let pattern = Pattern { resource_type, name, pattern_type };
         grants.extend(operations.iter().map(|operation| (pattern, *operation)));
     };
@@ -146,11 +148,11 @@ fn grants(rights: &Rights) -> BTreeSet<(Pattern<'_>, i8)> {
             allow(resource_type, name, &[DESCRIBE, DESCRIBE_CONFIGS]);
         }
     }
-    for prefix in &rights.produce {
-        allow(TOPIC, prefix, &[WRITE, DESCRIBE_CONFIGS]);
+    for name in &rights.produce {
+        allow(TOPIC, name, &[WRITE, DESCRIBE_CONFIGS]);
     }
-    for prefix in &rights.consume {
-        allow(TOPIC, prefix, &[READ, DESCRIBE_CONFIGS]);
+    for name in &rights.consume {
+        allow(TOPIC, name, &[READ, DESCRIBE_CONFIGS]);
         allow(GROUP, EVERY, &[READ]);
     }
     grants
