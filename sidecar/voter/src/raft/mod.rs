@@ -46,9 +46,11 @@ pub(crate) use message::{
 };
 pub(crate) use network::Network;
 pub(crate) use peer::{CallError, Connection, Peers, check_identity};
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) use snapshot::decode as decode_snapshot;
 #[cfg(test)]
 pub(crate) use snapshot::encode as encode_snapshot;
-pub(crate) use snapshot::{Meta as SnapshotMeta, SnapshotError, decode as decode_snapshot};
+pub(crate) use snapshot::{Meta as SnapshotMeta, SnapshotError, read_named as read_snapshot};
 pub(crate) use state_machine::StateMachine;
 pub(crate) use stopped::{StoppedError, StoppedVoter, members_of};
 pub(crate) use types::{Change, Member, RaftId, TypeConfig, VoterNode, id_of_storage, is_founder};

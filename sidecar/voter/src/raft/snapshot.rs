@@ -29,6 +29,8 @@ const VERSION: u32 = 2;
 const CHECKED_FROM: usize = 16;
 /// The size of those fields and of the meta part's length.
 const HEADER_BYTES: usize = 24;
+/// A file is checked in pieces of this size.
+const PIECE_BYTES: usize = 1 << 20;
 
 pub(crate) type Meta = SnapshotMeta<RaftId, VoterNode>;
 
@@ -81,8 +83,14 @@ pub(crate) fn encode(meta: &Meta, view: &View) -> Vec<u8> {
     bytes
 }
 
-/// Checks and decodes a snapshot.
-pub(crate) fn decode(bytes: &[u8]) -> Result<(Meta, View), SnapshotError> {
+/// The fields of a snapshot's header.
+struct Header {
+    version: u32,
+    crc: u32,
+    meta_bytes: u64,
+}
+
+fn decode_header(bytes: &[u8]) -> Result<Header, SnapshotError> {
     let header: &[u8; HEADER_BYTES] = bytes.first_chunk().ok_or(SnapshotError::Truncated)?;
     if header[..8] != MAGIC {
         return Err(SnapshotError::NotASnapshot);
@@ -93,15 +101,44 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<(Meta, View), SnapshotError> {
     if !(1..=VERSION).contains(&word(8)) {
         return Err(SnapshotError::NewerVersion { found: word(8), supported: VERSION });
     }
-    if crc32fast::hash(&bytes[CHECKED_FROM..]) != word(12) {
+    let meta_bytes = u64::from(word(16)) | u64::from(word(20)) << 32;
+    Ok(Header { version: word(8), crc: word(12), meta_bytes })
+}
+
+/// Reads a snapshot from a path that an operator has named. It checks the file piece by piece
+/// first, so that a wrong file of any size needs little memory.
+pub(crate) fn read_named(path: &Path) -> Result<(Meta, View), SnapshotError> {
+    let at = |source| SnapshotError::Io { path: path.to_owned(), source };
+    let file = host::files().open(path, Mode::Read).map_err(at)?;
+    let length = file.length().map_err(at)?;
+    let mut piece = vec![0; PIECE_BYTES];
+    let mut expected = None;
+    let mut hasher = crc32fast::Hasher::new();
+    for position in (0..length).step_by(PIECE_BYTES) {
+        piece.truncate(usize::try_from(length - position).unwrap_or(PIECE_BYTES));
+        file.read(&mut piece, position).map_err(at)?;
+        if position == 0 {
+            expected = Some(decode_header(&piece)?.crc);
+        }
+        hasher.update(&piece[if position == 0 { CHECKED_FROM } else { 0 }..]);
+    }
+    if expected.ok_or(SnapshotError::Truncated)? != hasher.finalize() {
         return Err(SnapshotError::Checksum);
     }
-    let meta_bytes = u64::from(word(16)) | u64::from(word(20)) << 32;
+    decode(&SnapshotFile { path: path.to_owned(), file: file.into() }.read()?)
+}
+
+/// Checks and decodes a snapshot.
+pub(crate) fn decode(bytes: &[u8]) -> Result<(Meta, View), SnapshotError> {
+    let Header { version, crc, meta_bytes } = decode_header(bytes)?;
+    if crc32fast::hash(&bytes[CHECKED_FROM..]) != crc {
+        return Err(SnapshotError::Checksum);
+    }
     let (meta, view) = usize::try_from(meta_bytes)
         .ok()
         .and_then(|meta_bytes| bytes[HEADER_BYTES..].split_at_checked(meta_bytes))
         .ok_or(SnapshotError::Truncated)?;
-    let meta = match word(8) {
+    let meta = match version {
         1 => postcard::from_bytes::<version1::Meta>(meta)?.into(),
         _ => postcard::from_bytes(meta)?,
     };
@@ -166,4 +203,34 @@ fn list(directory: &Path) -> Result<Vec<PathBuf>, SnapshotError> {
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "snapshot"));
     paths.sort();
     Ok(paths)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The file is sparse, and larger than any memory.
+    #[test]
+    fn huge_file_is_refused_without_being_read_whole() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        file.as_file().set_len(1 << 40).unwrap();
+
+        assert!(matches!(read_named(file.path()), Err(SnapshotError::NotASnapshot)));
+    }
+
+    #[test]
+    fn named_file_of_several_pieces_is_read_only_if_it_is_intact() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let meta = Meta { snapshot_id: "x".repeat(PIECE_BYTES * 5 / 2), ..Meta::default() };
+        let bytes = encode(&meta, &View::default());
+        std::fs::write(&file, &bytes).unwrap();
+        assert!(read_named(file.path()).unwrap().0 == meta);
+
+        for length in [bytes.len() + 1, PIECE_BYTES] {
+            file.as_file().set_len(length as u64).unwrap();
+            assert!(matches!(read_named(file.path()), Err(SnapshotError::Checksum)));
+        }
+        file.as_file().set_len(0).unwrap();
+        assert!(matches!(read_named(file.path()), Err(SnapshotError::Truncated)));
+    }
 }

@@ -13,7 +13,8 @@ use uuid::Uuid;
 use super::liveness::check_none_running;
 use super::new_lineage::RecoveryError;
 use crate::raft::{
-    Identity, SnapshotMeta, StateMachine, StoppedVoter, VoterDirectory, decode_snapshot, members_of,
+    Identity, SnapshotError, SnapshotMeta, StateMachine, StoppedVoter, VoterDirectory, members_of,
+    read_snapshot,
 };
 
 /// A summary of a snapshot file.
@@ -46,10 +47,10 @@ pub fn inspect(file: &Path) -> Result<(SnapshotSummary, View), RecoveryError> {
 }
 
 fn read(file: &Path) -> Result<(SnapshotSummary, View, SnapshotMeta), RecoveryError> {
-    let unreadable = |source| RecoveryError::unreadable(file, source);
-    let bytes =
-        host::files().read(file).map_err(|source| RecoveryError::unreadable(file, source))?;
-    let (meta, view) = decode_snapshot(&bytes).map_err(unreadable)?;
+    let (meta, view) = read_snapshot(file).map_err(|error| match error {
+        SnapshotError::Io { source, .. } => RecoveryError::unreadable(file, source),
+        error => RecoveryError::unreadable(file, error),
+    })?;
     let nodes = meta.last_membership.nodes();
     let summary = SnapshotSummary {
         cluster: view.cluster,
