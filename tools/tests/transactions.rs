@@ -101,6 +101,20 @@ fn input_is_appended_whole_or_not_at_all() {
 }
 
 #[test]
+fn trim_is_refused_until_the_open_transaction_has_ended() {
+    let cluster = Cluster::formed(1, 1);
+    run(&cluster, "stream create s", "");
+    let open = OpenProducer::start(&cluster, "--transaction job", "debit\n");
+
+    let (code, _, errors) = attempt(&cluster, "stream trim s --all --yes", "");
+
+    assert!(code == 3 && errors.contains("an open transaction hides"), "{code}: {errors}");
+    assert_eq!(open.finish().0, 0);
+    assert_eq!(sorted_lines(&cluster, "s"), ["debit"]);
+    run(&cluster, "stream trim s --all --yes", "");
+}
+
+#[test]
 fn backup_outwaits_an_open_transaction_and_restores_no_aborted_record() {
     let cluster = Cluster::formed(1, 1);
     let scratch = scratch();

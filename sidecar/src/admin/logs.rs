@@ -150,6 +150,10 @@ async fn trim_log(engine: &Engine, request: TrimRequest) -> (StatusCode, TrimAns
         Err(error @ ChangeError::OutOfRange { .. }) => {
             refused(StatusCode::CONFLICT, "out_of_range", &error.to_string())
         }
+        Err(error @ ChangeError::OpenTransaction { .. }) => {
+            let message = format!("{error}; `palisade transaction list` shows it");
+            refused(StatusCode::CONFLICT, "open_transaction", &message)
+        }
         Err(error) => {
             let message = format!("{error}; the trim may still take effect, and is safe to repeat");
             refused(StatusCode::SERVICE_UNAVAILABLE, "not_trimmed", &message)
