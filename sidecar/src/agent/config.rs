@@ -137,7 +137,7 @@ pub enum NodeError {
     /// The directory cannot be used by this node.
     #[error("{0}")]
     Identity(Arc<IdentityError>),
-    /// The disk's syncs are known not to flush.
+    /// The disk's syncs are known not to flush. Nothing was written.
     #[error("{0}; or accept that risk with `NodeOptions::allows_unflushed_syncs`")]
     UnflushedSyncs(UnflushedSyncs),
     /// The engine did not open.

@@ -179,6 +179,7 @@ impl NodeAgent {
         options: NodeOptions,
     ) -> Result<NodeAgent, NodeError> {
         NodeAgent::check(&config, &options)?;
+        options.check_disk(&config.data_directory)?;
         let own_labels = own_labels(&config, &options)?;
         let directory = config.data_directory.clone();
         let name = config.name.clone();

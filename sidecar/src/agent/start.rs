@@ -34,7 +34,6 @@ impl EngineStarter {
         if context.engine().is_some() {
             return Ok(());
         }
-        context.addresses().options().check_disk(&context.config().data_directory)?;
         let identity = context.directory().identity();
         let Some(membership) = identity.membership else {
             let address = context.config().listen;

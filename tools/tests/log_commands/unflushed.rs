@@ -28,6 +28,8 @@ fn disk_without_barriers_is_refused_and_stays_unchanged() {
 
     for command in [
         "log append DIR s/0",
+        "node run --name n1 --data-dir DIR --sidecars 127.0.0.1:1 --listen 127.0.0.1:0 \
+         --admin-listen 127.0.0.1:0",
         "sidecar run --name v1 --data-dir DIR --join --listen 127.0.0.1:0 \
          --admin-listen 127.0.0.1:0",
     ] {
@@ -35,11 +37,6 @@ fn disk_without_barriers_is_refused_and_stays_unchanged() {
     }
 
     assert!(!path.exists());
-    check_refused(
-        "node run --name n1 --data-dir DIR --sidecars 127.0.0.1:1 --listen 127.0.0.1:0 \
-         --admin-listen 127.0.0.1:0",
-        directory,
-    );
 }
 
 #[test]
