@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::{RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{self as current, Decodable, Encodable, HeaderVersion};
 use palisade_benches::stopwatch::{Stopwatch, pause};
-use palisade_kafka::protocol::{Api, Request, decode_response, encode_request};
+use palisade_kafka::messages::{Request, decode_response, encode_request};
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -24,19 +24,8 @@ pub(crate) fn wait_until<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) 
     }
 }
 
-fn version<R: Request>() -> i16 {
-    match R::API {
-        Api::Produce | Api::Metadata => 8,
-        Api::Fetch => 11,
-        Api::CreateTopics | Api::ListOffsets | Api::ListGroups => 4,
-        Api::OffsetCommit | Api::OffsetFetch => 7,
-        Api::FindCoordinator => 2,
-        other => unreachable!("the benchmark sends no {other:?}"),
-    }
-}
-
 pub(crate) fn frame<R: Request>(request: &R) -> Vec<u8> {
-    encode_request(request, version::<R>(), 0).concat()
+    encode_request(request, R::API.classic_version(), 0).concat()
 }
 
 pub(crate) struct Connection {
@@ -67,7 +56,9 @@ impl Connection {
     }
 
     pub(crate) fn receive<R: Request>(&mut self) -> R::Response {
-        decode_response::<R>(self.receive_frame(), version::<R>()).expect("the response is valid").1
+        decode_response::<R>(self.receive_frame(), R::API.classic_version())
+            .expect("the response is valid")
+            .1
     }
 
     /// Sends a message of the `kafka-protocol` crate, which has the current versions.

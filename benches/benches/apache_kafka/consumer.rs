@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use palisade_benches::stopwatch::Stopwatch;
-use palisade_kafka::protocol::{ErrorCode, FetchPartition, FetchRequest, FetchTopic};
+use palisade_kafka::messages::{ErrorCode, FetchPartition, FetchRequest, FetchTopic};
 use palisade_kafka_records::Batch;
 
 use crate::connection::{Connection, TIMEOUT};
@@ -52,7 +52,7 @@ impl Consumer {
             max_bytes: 50 << 20,
             session_id: self.session_id,
             session_epoch: self.session_epoch,
-            topics: vec![FetchTopic { topic: self.topic.into(), partitions }],
+            topics: vec![FetchTopic { topic: self.topic.into(), partitions, topic_id: 0 }],
             ..Default::default()
         });
         assert_eq!(response.error_code, ErrorCode::NONE);

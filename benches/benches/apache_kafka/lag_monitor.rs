@@ -1,7 +1,7 @@
 //! A lag monitor, which lists the groups and then all offsets of each. Each group has offsets in
 //! one of many topics.
 
-use palisade_kafka::protocol::{
+use palisade_kafka::messages::{
     CommitPartition, CommitTopic, CreatableTopic, CreateTopicsRequest, ErrorCode,
     FindCoordinatorRequest, ListGroupsRequest, OffsetCommitRequest, OffsetFetchRequest,
 };
@@ -31,7 +31,8 @@ impl LagMonitor {
         let topics = (0..topics).map(topic).collect();
         let request = CreateTopicsRequest { topics, timeout_ms: TIMEOUT_MS, validate_only: false };
         wait_until("the broker has a coordinator", || {
-            let request = FindCoordinatorRequest { key: "g0".into(), key_type: 0 };
+            let request =
+                FindCoordinatorRequest { key: "g0".into(), key_type: 0, ..Default::default() };
             (connection.call(&request).error_code == ErrorCode::NONE).then_some(())
         });
         for created in connection.call(&request).topics {

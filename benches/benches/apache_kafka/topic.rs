@@ -7,7 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use bytes::Bytes;
 use palisade_benches::load::batch_of;
 use palisade_benches::stopwatch::{Stopwatch, pause, quantile};
-use palisade_kafka::protocol::{
+use palisade_kafka::messages::{
     ConfigValue, CreatableTopic, CreateTopicsRequest, ErrorCode, ListOffsetsPartition,
     ListOffsetsRequest, ListOffsetsTopic, MetadataRequest, PartitionProduceData, ProduceRequest,
     Records, TopicProduceData,
@@ -57,7 +57,8 @@ fn make_batch() -> Bytes {
 /// Returns `None` until every partition has a leader, and all its replicas are in sync.
 fn find_leaders(connection: &mut Connection, name: &str, count: i32) -> Option<Vec<Leader>> {
     let metadata = connection.call(&MetadataRequest::default());
-    let mut all = metadata.topics.into_iter().find(|topic| topic.name == name)?.partitions;
+    let mut all =
+        metadata.topics.into_iter().find(|topic| topic.name.as_deref() == Some(name))?.partitions;
     all.retain(|it| it.leader_id >= 0 && it.isr_nodes.len() == metadata.brokers.len());
     all.sort_by_key(|it| it.partition_index);
     let leaders = metadata.brokers.iter().map(|broker| {

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use palisade_benches::load::AppendWork;
-use palisade_kafka::protocol::{
+use palisade_kafka::messages::{
     ErrorCode, FetchPartition, FetchRequest, FetchTopic, PartitionProduceData, ProduceRequest,
     Records, Request, TopicProduceData, decode_response, encode_request,
 };
@@ -59,7 +59,8 @@ pub(crate) async fn fetch(address: SocketAddr, topic: &str, from: u64, end: u64,
             partition_max_bytes: bytes_max,
             ..Default::default()
         };
-        let topics = vec![FetchTopic { topic: topic.to_owned(), partitions: vec![wanted] }];
+        let topics =
+            vec![FetchTopic { topic: topic.to_owned(), partitions: vec![wanted], topic_id: 0 }];
         let request = FetchRequest { max_bytes: bytes_max, topics, ..Default::default() };
         let frame = encode_request(&request, FETCH_VERSION, 0).concat();
         stream.write_all(&frame).await.expect("the broker reads");

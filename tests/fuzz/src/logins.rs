@@ -4,7 +4,7 @@
 use std::sync::LazyLock;
 
 use bytes::Bytes;
-use palisade_kafka::protocol::{SaslAuthenticateRequest, SaslHandshakeRequest, encode_request};
+use palisade_kafka::messages::{SaslAuthenticateRequest, SaslHandshakeRequest, encode_request};
 use palisade_sidecar::fuzzing::{access_for, http_token};
 use palisade_sidecar::security::{Access, PeerIdentity, Token};
 

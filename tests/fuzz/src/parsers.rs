@@ -11,7 +11,6 @@ use palisade_engine_format::compaction::without_role;
 use palisade_engine_format::id::Offset;
 use palisade_engine_format::row::{encode_row, tail_of_row};
 use palisade_engine_format::transaction::{Abort, AbortList, Aborts, Decision, Role};
-use palisade_kafka::protocol::{self as p, Api, Decoder, Request, RequestHeader};
 use palisade_kafka_records::{Batch, HEADER_BYTES, set_append_time};
 use palisade_sidecar::fuzzing as sidecar;
 use palisade_sidecar_metadata::state::View;
@@ -139,50 +138,7 @@ pub(crate) fn member_file(input: &[u8]) {
 }
 
 pub(crate) fn kafka_request(input: &[u8]) {
-    fn round_trip<R: Request>(header: &RequestHeader, mut body: Decoder) -> bool {
-        let is_own = header.api() == Some(R::API);
-        if is_own && let Ok(request) = body.read::<R>() {
-            let encoded = Bytes::from(p::encode_request(&request, header.api_version, 1).concat());
-            let (_, mut body) = RequestHeader::split(encoded.slice(4..)).expect("it has a header");
-            body.read::<R>().expect("an encoded request decodes");
-        }
-        is_own
-    }
     palisade_kafka::fuzzing::request(Bytes::copy_from_slice(input));
-    let Ok((header, body)) = RequestHeader::split(Bytes::copy_from_slice(input)) else { return };
-    macro_rules! each {
-        ($($request:ident),*) => { [$(round_trip::<p::$request>(&header, body.clone())),*] };
-    }
-    let decoded = each!(
-        ProduceRequest,
-        FetchRequest,
-        ListOffsetsRequest,
-        MetadataRequest,
-        OffsetCommitRequest,
-        OffsetFetchRequest,
-        FindCoordinatorRequest,
-        JoinGroupRequest,
-        HeartbeatRequest,
-        LeaveGroupRequest,
-        SyncGroupRequest,
-        DescribeGroupsRequest,
-        ListGroupsRequest,
-        CreateTopicsRequest,
-        DeleteTopicsRequest,
-        DeleteRecordsRequest,
-        InitProducerIdRequest,
-        OffsetForLeaderEpochRequest,
-        DescribeConfigsRequest,
-        AlterConfigsRequest,
-        CreatePartitionsRequest,
-        DeleteGroupsRequest,
-        IncrementalAlterConfigsRequest,
-        OffsetDeleteRequest,
-        SaslHandshakeRequest,
-        SaslAuthenticateRequest,
-        ApiVersionsRequest
-    );
-    assert_eq!(decoded.len(), Api::ALL.len(), "every API is listed");
 }
 
 pub(crate) fn kafka_batch(input: &[u8]) {

@@ -10,7 +10,7 @@
 //! | `admin` | topics and configs, through the admin API | the same |
 //! | `cluster` | brokers, topics and leaders, from the node's routing table | |
 //! | `wire` | the encoding | |
-//! | [`protocol`] | messages for programs that act as clients | |
+//! | [`messages`] | the handlers' messages, for tests and benchmarks | |
 
 #![deny(unsafe_code)]
 
@@ -25,9 +25,9 @@ mod decompressor;
 pub mod fuzzing;
 mod groups;
 mod lists;
+pub mod messages;
 mod metrics;
 mod port;
-pub mod protocol;
 mod provisioner;
 mod stored;
 mod time_search;

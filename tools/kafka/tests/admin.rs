@@ -5,7 +5,7 @@ mod groups_stream;
 use std::collections::BTreeMap;
 use std::process::Command;
 
-use palisade_kafka::protocol::{
+use palisade_kafka::messages::{
     AlterConfigsRequest, ChangedConfigs, ConfigChange, ConfigResource, CreatableTopic,
     CreatePartitionsRequest, CreateTopicsRequest, DeleteRecordsPartition, DeleteRecordsRequest,
     DeleteRecordsTopic, DescribeConfigsRequest, ErrorCode, GrowableTopic,
@@ -53,7 +53,7 @@ fn setting(configs: &[(&str, &str)]) -> IncrementalAlterConfigsRequest {
 
 /// Returns the error code and the number of partitions of each topic.
 fn topics(client: &mut Client, names: Option<&[&str]>) -> Vec<(i16, usize)> {
-    let topic = |name: &&str| MetadataRequestTopic { name: (*name).into() };
+    let topic = |name: &&str| MetadataRequestTopic { name: Some((*name).into()), topic_id: 0 };
     let topics = names.map(|names| names.iter().map(topic).collect());
     let response = client.call(&MetadataRequest { topics, ..Default::default() });
     response.topics.iter().map(|topic| (topic.error_code.0, topic.partitions.len())).collect()

@@ -3,7 +3,9 @@
 use std::io::{ErrorKind, Write};
 use std::net::Shutdown;
 
-use palisade_kafka::protocol::{Api, ErrorCode, ProduceRequest, encode_request};
+use palisade_kafka::messages::{
+    ErrorCode, FetchRequest, MetadataRequest, ProduceRequest, Request as _, encode_request,
+};
 use palisade_kafka_records::{HEADER_BYTES, set_append_time};
 use palisade_test_host::sweep::Sweep;
 
@@ -76,11 +78,11 @@ fn undecodable_requests_close_the_connection() {
         b"GET / HTTP/1.1\r\n\r\n".to_vec(),
         vec![0; 4],
         frame(9_999, 0, &[]),
-        frame(Api::Fetch as i16, 99, &[]),
-        frame(Api::Metadata as i16, 1, b"\x7f\xff\xff\xff"),
-        frame(Api::Produce as i16, 8, &[0]),
-        frame(Api::Metadata as i16, 13, &[0xff; 20]),
-        frame(Api::Metadata as i16, 13, b"\0\xff\xff\xff\xff\x07"),
+        frame(FetchRequest::API.key, 99, &[]),
+        frame(MetadataRequest::API.key, 1, b"\x7f\xff\xff\xff"),
+        frame(ProduceRequest::API.key, 8, &[0]),
+        frame(MetadataRequest::API.key, 13, &[0xff; 20]),
+        frame(MetadataRequest::API.key, 13, b"\0\xff\xff\xff\xff\x07"),
         encode_request(&unacknowledged, 8, 1).concat(),
     ];
 

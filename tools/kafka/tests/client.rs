@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kafka_protocol::messages::{RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{self as oracle, Decodable, Encodable, HeaderVersion};
-use palisade_kafka::protocol::{
+use palisade_kafka::messages::{
     ConfigValue, CreatableTopic, CreateTopicsRequest, CreatedTopic, ErrorCode, FetchPartition,
     FetchRequest, FetchTopic, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
     PartitionProduceData, PartitionProduceResponse, ProduceRequest, Records, Request,
@@ -36,10 +36,10 @@ impl<S: Read + Write> Client<S> {
         Client { stream, sent: 0, received: 0 }
     }
 
-    /// Sends a request in the newest version of release 0.2.0.
+    /// Sends a request in its newest classic version.
     pub(crate) fn send<R: Request>(&mut self, request: &R) {
         self.sent += 1;
-        let frame = encode_request(request, *R::API.versions().end(), self.sent);
+        let frame = encode_request(request, R::API.classic_version(), self.sent);
         self.stream.write_all(&frame.concat()).unwrap();
     }
 
@@ -58,7 +58,7 @@ impl<S: Read + Write> Client<S> {
     /// Receives the next response, which must be that of the oldest request.
     pub(crate) fn receive<R: Request>(&mut self) -> R::Response {
         let frame = self.receive_frame().unwrap();
-        let (number, response) = decode_response::<R>(frame, *R::API.versions().end()).unwrap();
+        let (number, response) = decode_response::<R>(frame, R::API.classic_version()).unwrap();
         self.received += 1;
         assert_eq!(number, self.received);
         response
@@ -73,7 +73,12 @@ impl<S: Read + Write> Client<S> {
         self.receive::<R>()
     }
 
-    /// Sends a message of the `kafka-protocol` crate, which has the current versions.
+    pub(crate) fn call_at<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
+        self.stream.write_all(&encode_request(request, version, 0).concat()).unwrap();
+        decode_response::<R>(self.receive_frame().unwrap(), version).unwrap().1
+    }
+
+    /// Sends a message of the `kafka-protocol` crate, whose encoding is independent of the broker's.
     pub(crate) fn call_in<R: oracle::Request>(&mut self, version: i16, request: &R) -> R::Response {
         let mut header =
             RequestHeader::default().with_request_api_key(R::KEY).with_request_api_version(version);
@@ -179,7 +184,7 @@ pub(crate) fn fetch(topic: &str, offsets: &[i64], partition_max_bytes: i32) -> F
         ..Default::default()
     };
     let partitions = (0..).zip(offsets).map(partition).collect();
-    let topics = vec![FetchTopic { topic: topic.into(), partitions }];
+    let topics = vec![FetchTopic { topic: topic.into(), partitions, topic_id: 0 }];
     FetchRequest { max_bytes: i32::MAX, topics, ..Default::default() }
 }
 

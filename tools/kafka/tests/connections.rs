@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use palisade_kafka::protocol::{FetchRequest, MetadataRequest};
+use palisade_kafka::messages::{FetchRequest, MetadataRequest};
 use palisade_sidecar::admin::AdminClient;
 
 use crate::broker::Broker;

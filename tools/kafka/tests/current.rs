@@ -8,7 +8,7 @@ use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{self as m, GroupId};
 use kafka_protocol::protocol::StrBytes;
-use palisade_kafka::protocol::{self as p, ErrorCode};
+use palisade_kafka::messages::{self as p, ErrorCode};
 
 use crate::broker::Broker;
 use crate::client::{Client, batch, creatable};
@@ -75,7 +75,7 @@ fn old_epochs_and_old_topic_ids_are_fenced() {
         ends.topics[0].partitions.iter().map(|it| (it.leader_epoch, it.end_offset)).collect();
     assert_eq!(ends, [(1, 0), (epochs[0], 2), (epochs[0], 2), (epochs[1], 3)]);
 
-    client.call(&p::DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 0 });
+    client.call(&p::DeleteTopicsRequest { topic_names: vec!["t".into()], ..Default::default() });
     client.create("t", 1, &[]);
     assert_eq!(ErrorCode(fetch(&mut client, &new).error_code), ErrorCode::UNKNOWN_TOPIC_ID);
     assert_ne!(only_topic(&mut client).topic_id, new.topic_id);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use palisade_kafka::protocol::{self as p, ErrorCode};
+use palisade_kafka::messages::{self as p, ErrorCode};
 use palisade_sidecar::admin::AdminClient;
 use palisade_sidecar::client::GroupClient;
 use tokio::runtime::Runtime;

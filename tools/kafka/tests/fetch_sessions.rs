@@ -1,6 +1,6 @@
 //! Fetch sessions, and the positions that a connection keeps without one.
 
-use palisade_kafka::protocol::{
+use palisade_kafka::messages::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic, ErrorCode, FetchRequest,
     FetchResponse, ForgottenTopic,
 };
@@ -39,7 +39,8 @@ fn session_is_told_only_what_has_changed() {
     assert_eq!(listed(&client.call(&next(4, &[1]))), [(0, vec![])]);
 
     (1..3).for_each(|partition| drop(producer.produce("t", partition, batch(None, &[1], 10))));
-    let forgotten_topics_data = vec![ForgottenTopic { topic: "t".into(), partitions: vec![1] }];
+    let forgotten_topics_data =
+        vec![ForgottenTopic { topic: "t".into(), partitions: vec![1], topic_id: 0 }];
     let response = client.call(&FetchRequest { forgotten_topics_data, ..next(5, &[]) });
     assert_eq!(listed(&response), [(2, vec![0])]);
     assert!(listed(&client.call(&next(6, &[1, 0, 1]))).contains(&(1, vec![0])));

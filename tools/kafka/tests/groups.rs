@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, GroupId};
-use palisade_kafka::protocol::{
+use palisade_kafka::messages::{
     CommitPartition, CommitTopic, CreatePartitionsRequest, DeleteGroupsRequest,
     DeleteTopicsRequest, ErrorCode, FindCoordinatorRequest, GroupProtocol, GrowableTopic,
     HeartbeatRequest, JoinGroupRequest, ListGroupsRequest, MemberAssignment, OffsetCommitRequest,
@@ -63,8 +63,14 @@ fn offsets_keep_their_metadata_until_they_are_deleted() {
 
     let mut client = broker.connect();
     assert_eq!(committed(&mut client), [(0, 42, "note".into()), (1, 7, String::new())]);
-    let mut listed =
-        |state: &str| client.call(&ListGroupsRequest { states_filter: vec![state.into()] }).groups;
+    let mut listed = |state: &str| {
+        client
+            .call_at(
+                4,
+                &ListGroupsRequest { states_filter: vec![state.into()], ..Default::default() },
+            )
+            .groups
+    };
     assert_eq!((&*listed("empty")[0].group_id, listed("Stable").len()), (GROUP, 0));
     let partitions = vec![OffsetDeletePartition { partition_index: 0 }];
     let topics = vec![OffsetDeleteTopic { name: "t".into(), partitions }];
@@ -158,7 +164,7 @@ fn topic_that_is_created_again_starts_without_offsets() {
     client.create("t", 1, &[]);
     commit(&mut client, &[(0, 5, "")]);
 
-    client.call(&DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 0 });
+    client.call(&DeleteTopicsRequest { topic_names: vec!["t".into()], ..Default::default() });
     client.create("t", 1, &[]);
 
     assert_eq!(committed(&mut client), []);
@@ -198,7 +204,7 @@ fn member_cannot_carry_its_offsets_into_a_topic_that_is_created_again() {
         |client: &mut Client| (client.call(&request).topics[0].partitions[0].error_code, ());
     assert_eq!(client.until(commit).0, ErrorCode::NONE);
 
-    client.call(&DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 0 });
+    client.call(&DeleteTopicsRequest { topic_names: vec!["t".into()], ..Default::default() });
     client.create("t", 1, &[]);
 
     assert_eq!(client.until(commit).0, ErrorCode::ILLEGAL_GENERATION);
@@ -249,7 +255,7 @@ fn offsets_can_be_committed_after_their_storage_was_deleted() {
 fn members_survive_a_crash_of_their_coordinator() {
     let mut broker = Broker::start(&[]);
     let mut client = broker.connect();
-    client.call(&FindCoordinatorRequest { key: GROUP.into(), key_type: 0 });
+    client.call(&FindCoordinatorRequest { key: GROUP.into(), key_type: 0, ..Default::default() });
     let join = JoinGroupRequest {
         group_id: GROUP.into(),
         session_timeout_ms: 600_000,

@@ -1,7 +1,7 @@
 //! Produce, Fetch and ListOffsets.
 
 use palisade_engine::RecordBatch;
-use palisade_kafka::protocol::{
+use palisade_kafka::messages::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic, ErrorCode, FetchRequest,
     FetchResponse, ProduceRequest,
 };

@@ -3,7 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use palisade_kafka::protocol::{
+use palisade_kafka::messages::{
     ErrorCode, OffsetFetchRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
 };
 use palisade_process::certificates::Holder;

@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use kafka_protocol::messages as m;
-use palisade_kafka::protocol::{self as p, ErrorCode, Request, encode_request};
+use palisade_kafka::messages::{self as p, ErrorCode, Request, encode_request};
 use palisade_process::certificates::Holder;
 use palisade_sidecar::admin::{AdminAnswer, AdminClient, UserRequest};
 use palisade_sidecar::security::{Token, User, UserChange};
@@ -163,8 +163,9 @@ fn only_an_administrator_changes_topics() {
         TOPIC
     ));
     assert!(refuses(client, &p::DeleteGroupsRequest { groups_names: vec!["g".into()] }, GROUP));
-    let first_use =
-        with!(MetadataRequest { topics: vec![p::MetadataRequestTopic { name: "new".into() }] });
+    let first_use = with!(MetadataRequest {
+        topics: vec![p::MetadataRequestTopic { name: Some("new".into()), topic_id: 0 }]
+    });
     assert!(refuses(client, &first_use, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
 
     secured.assert_unchanged();
@@ -184,7 +185,7 @@ fn rights_on_topics_follow_the_names_and_prefixes() {
         with!(OffsetCommitRequest { group_id: "g", topics: [topic] })
     };
     let listed = p::ListOffsetsTopic { name: "other".into(), partitions: vec![Default::default()] };
-    let named = vec![p::MetadataRequestTopic { name: "other".into() }];
+    let named = vec![p::MetadataRequestTopic { name: Some("other".into()), topic_id: 0 }];
 
     assert_eq!(writer.produce("other", 0, batch(None, &[1], 1)).error_code, TOPIC);
     assert_eq!(reader.produce("mine", 0, batch(None, &[1], 1)).error_code, TOPIC);

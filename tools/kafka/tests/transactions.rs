@@ -10,7 +10,7 @@ use kafka_protocol::messages::txn_offset_commit_request::{
 };
 use kafka_protocol::messages::{self as m, GroupId, TopicName, TransactionalId};
 use kafka_protocol::records::RecordBatchDecoder;
-use palisade_kafka::protocol::{ErrorCode, FetchRequest};
+use palisade_kafka::messages::{ErrorCode, FetchRequest};
 use palisade_kafka_records::{Producer, set_append_time};
 use palisade_test_host::sweep::Sweep;
 

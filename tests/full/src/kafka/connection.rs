@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
-use palisade_kafka::protocol::{
-    Decoder, Encoder, ErrorCode, FindCoordinatorRequest, MetadataRequest, MetadataRequestTopic,
-    Request, RequestHeader, decode_response, encode_request,
+use palisade_kafka::messages::{
+    ErrorCode, FindCoordinatorRequest, MetadataRequest, MetadataRequestTopic, Request,
+    decode_response, encode_request,
 };
 use palisade_testkit::{Error, Member, Socket};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -13,35 +13,24 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 pub(super) struct Connection(Option<(IpAddr, Socket)>);
 
 impl Connection {
-    /// Connects first, unless the previous call to the same broker has been answered.
+    /// Sends a request in its newest classic version.
     pub(super) async fn call<R: Request>(
         &mut self,
         broker: IpAddr,
         request: &R,
     ) -> Result<R::Response, Error> {
-        let version = *R::API.versions().end();
-        let response = self.exchange(broker, &encode_request(request, version, 0).concat()).await?;
-        Ok(decode_response::<R>(response.into(), version)?.1)
+        self.call_at(broker, R::API.classic_version(), request).await
     }
 
-    /// Sends a request in a flexible version that the client's messages lack, and returns the body
-    /// of the response.
-    pub(super) async fn call_flexible(
+    /// Connects first, unless the previous call to the same broker has been answered.
+    pub(super) async fn call_at<R: Request>(
         &mut self,
         broker: IpAddr,
-        (api_key, api_version): (i16, i16),
-        write: impl FnOnce(&mut Encoder),
-    ) -> Result<Decoder, Error> {
-        let mut request = Encoder::new(api_version);
-        request.write(&RequestHeader { api_key, api_version, ..Default::default() });
-        request.is_flexible = true;
-        request.end_struct();
-        write(&mut request);
-        let frame = self.exchange(broker, &request.finish().concat()).await?;
-        let mut response = Decoder::new(frame.into(), api_version);
-        response.is_flexible = true;
-        response.read::<i32>().and_then(|_correlation_id| response.end_struct())?;
-        Ok(response)
+        version: i16,
+        request: &R,
+    ) -> Result<R::Response, Error> {
+        let response = self.exchange(broker, &encode_request(request, version, 0).concat()).await?;
+        Ok(decode_response::<R>(response.into(), version)?.1)
     }
 
     /// Asks a broker for the leader of a topic's first partition.
@@ -50,7 +39,7 @@ impl Connection {
         asked: IpAddr,
         topic: &str,
     ) -> Result<IpAddr, Error> {
-        let topics = Some(vec![MetadataRequestTopic { name: topic.into() }]);
+        let topics = Some(vec![MetadataRequestTopic { name: Some(topic.into()), topic_id: 0 }]);
         let found = self.call(asked, &MetadataRequest { topics, ..Default::default() }).await?;
         check(found.topics[0].error_code)?;
         let id = found.topics[0].partitions[0].leader_id;
@@ -64,7 +53,7 @@ impl Connection {
         key: &str,
         key_type: i8,
     ) -> Result<IpAddr, Error> {
-        let find = FindCoordinatorRequest { key: key.into(), key_type };
+        let find = FindCoordinatorRequest { key: key.into(), key_type, ..Default::default() };
         let found = self.call(any_broker(), &find).await?;
         check(found.error_code)?;
         Ok(found.host.parse()?)

@@ -5,7 +5,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use palisade_kafka::protocol::{DecodeError, Decoder, Encoder, ErrorCode, Wire};
+use palisade_kafka::messages::{AssignedTopic, ConsumerGroupHeartbeatRequest, ErrorCode};
 use palisade_testkit::{Check, Cluster, Error};
 use palisade_workload::group_workload::PositionHistory;
 use palisade_workload::pace::Pace;
@@ -15,7 +15,7 @@ use super::TOPIC;
 use super::connection::check;
 use super::coordinator::{Coordinator, GROUP};
 
-const HEARTBEAT: (i16, i16) = (68, 1);
+const HEARTBEAT_VERSION: i16 = 1;
 const TURN_TIMEOUT: Duration = Duration::from_secs(6);
 const REBALANCE_TIMEOUT_MS: i32 = 6_000;
 
@@ -29,7 +29,7 @@ pub(crate) async fn take_turns_in_group(cluster: &Cluster, pace: &Pace, commits:
         let turn = async {
             let mut coordinator = Coordinator::find(GROUP).await?;
             member.heartbeat(&mut coordinator, fastrand::u8(..5) > 0).await?;
-            if !member.owned.iter().any(|Owned(_, partitions)| partitions.contains(&0)) {
+            if !member.owned.iter().any(|topic| topic.partitions.contains(&0)) {
                 return Ok(());
             }
             if *holders.entry(member.epoch).or_insert(at) != at {
@@ -56,55 +56,29 @@ pub(crate) async fn take_turns_in_group(cluster: &Cluster, pace: &Pace, commits:
 struct GroupMember {
     id: &'static str,
     epoch: i32,
-    owned: Vec<Owned>,
+    owned: Vec<AssignedTopic>,
 }
 
 impl GroupMember {
     async fn heartbeat(&mut self, to: &mut Coordinator, subscribes: bool) -> Result<(), Error> {
-        let write = |request: &mut Encoder| {
-            let [instance, rack, pattern, assignor] = [&None::<String>; 4];
-            request.write(&GROUP.to_owned());
-            request.write(&self.id.to_owned());
-            request.write(&self.epoch);
-            request.write(instance);
-            request.write(rack);
-            request.write(&REBALANCE_TIMEOUT_MS);
-            request.write(&Vec::from_iter(subscribes.then(|| TOPIC.to_owned())));
-            request.write(pattern);
-            request.write(assignor);
-            request.write(&self.owned);
-            request.end_struct();
+        let request = ConsumerGroupHeartbeatRequest {
+            group_id: GROUP.into(),
+            member_id: self.id.into(),
+            member_epoch: self.epoch,
+            rebalance_timeout_ms: REBALANCE_TIMEOUT_MS,
+            subscribed_topic_names: Some(Vec::from_iter(subscribes.then(|| TOPIC.to_owned()))),
+            topic_partitions: Some(self.owned.clone()),
+            ..Default::default()
         };
-        let mut response = to.connection.call_flexible(to.address, HEARTBEAT, write).await?;
-        let _throttle: i32 = response.read()?;
-        let code: ErrorCode = response.read()?;
+        let response = to.connection.call_at(to.address, HEARTBEAT_VERSION, &request).await?;
+        let code = response.error_code;
         if [ErrorCode::UNKNOWN_MEMBER_ID, ErrorCode::FENCED_MEMBER_EPOCH].contains(&code) {
             (self.epoch, self.owned) = (0, Vec::new());
         }
         check(code)?;
-        let _message: String = response.read()?;
-        let _id: String = response.read()?;
-        self.epoch = response.read()?;
-        let _interval: i32 = response.read()?;
-        let presence: i8 = response.read()?;
-        assert_eq!(presence, 1, "a heartbeat with all settings gets the assignment");
-        self.owned = response.read()?;
+        self.epoch = response.member_epoch;
+        let assignment = response.assignment.0.expect("a heartbeat with all settings gets one");
+        self.owned = assignment.topic_partitions;
         Ok(())
-    }
-}
-
-/// A topic's id, and some of its partitions.
-struct Owned(u128, Vec<i32>);
-
-impl Wire for Owned {
-    fn encode(&self, encoder: &mut Encoder) {
-        encoder.write(&self.0);
-        encoder.write(&self.1);
-        encoder.end_struct();
-    }
-
-    fn decode(decoder: &mut Decoder) -> Result<Owned, DecodeError> {
-        let owned = Owned(decoder.read()?, decoder.read()?);
-        decoder.end_struct().map(|()| owned)
     }
 }

@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
-use palisade_kafka::protocol::{
-    Api, CommitPartition, CommitTopic, OffsetCommitRequest, OffsetCommitResponse,
-    OffsetFetchRequest, OffsetFetchTopic, Request,
+use palisade_kafka::messages::{
+    CommitPartition, CommitTopic, OffsetCommitRequest, OffsetFetchRequest, OffsetFetchTopic,
+    Request,
 };
 use palisade_testkit::Error;
 
@@ -13,7 +13,9 @@ use super::connection::{Connection, check};
 
 pub(super) const GROUP: &str = "readers";
 /// Both group protocols can commit in this version.
-const COMMIT: (i16, i16) = (Api::OffsetCommit as i16, 9);
+const COMMIT_VERSION: i16 = 9;
+/// This version can wait for the offsets of open transactions.
+const FETCH_VERSION: i16 = 7;
 
 pub(super) struct Coordinator {
     pub(super) connection: Connection,
@@ -35,9 +37,13 @@ impl Coordinator {
     pub(super) async fn position(&mut self, topic: &str) -> Result<i64, Error> {
         let topics =
             Some(vec![OffsetFetchTopic { name: topic.into(), partition_indexes: vec![0] }]);
-        let request =
-            OffsetFetchRequest { group_id: self.group.into(), topics, require_stable: true };
-        let response = self.call(&request).await?;
+        let request = OffsetFetchRequest {
+            group_id: self.group.into(),
+            topics,
+            require_stable: true,
+            ..Default::default()
+        };
+        let response = self.connection.call_at(self.address, FETCH_VERSION, &request).await?;
         check(response.error_code)?;
         check(response.topics[0].partitions[0].error_code)?;
         Ok(response.topics[0].partitions[0].committed_offset.max(0))
@@ -58,8 +64,7 @@ impl Coordinator {
             topics: vec![CommitTopic { name: TOPIC.into(), partitions }],
             ..Default::default()
         };
-        let response = self.connection.call_flexible(self.address, COMMIT, |it| it.write(&request));
-        let response: OffsetCommitResponse = response.await?.read()?;
+        let response = self.connection.call_at(self.address, COMMIT_VERSION, &request).await?;
         check(response.topics[0].partitions[0].error_code)
     }
 }

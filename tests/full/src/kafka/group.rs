@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use palisade_kafka::protocol::{GroupProtocol, JoinGroupRequest, SyncGroupRequest};
+use palisade_kafka::messages::{GroupProtocol, JoinGroupRequest, SyncGroupRequest};
 use palisade_testkit::{Check, Cluster, Error};
 use palisade_workload::group_workload::PositionHistory;
 use palisade_workload::pace::Pace;
@@ -68,7 +68,7 @@ impl GroupMember {
             generation_id: generation,
             member_id: id.clone(),
             group_instance_id: Some(group.into()),
-            assignments: Vec::new(),
+            ..Default::default()
         };
         check(coordinator.call(&sync).await?.error_code)?;
         Ok(GroupMember { coordinator, id, generation })

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use palisade_kafka::protocol::{
+use palisade_kafka::messages::{
     FetchPartition, FetchRequest, FetchTopic, InitProducerIdRequest, ListOffsetsPartition,
     ListOffsetsRequest, ListOffsetsTopic, PartitionProduceData, ProduceRequest, Records,
     TopicProduceData,
@@ -96,7 +96,8 @@ impl LogClient {
             partition_max_bytes: FETCH_BYTES,
             ..Default::default()
         };
-        let topics = vec![FetchTopic { topic: TOPIC.into(), partitions: vec![partition] }];
+        let topics =
+            vec![FetchTopic { topic: TOPIC.into(), partitions: vec![partition], topic_id: 0 }];
         let mut request = FetchRequest { max_bytes: FETCH_BYTES, topics, ..Default::default() };
         (request.session_id, request.session_epoch) = self.session;
         let response = self.connection.call(broker, &request).await?;

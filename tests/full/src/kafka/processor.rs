@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use futures_util::future::join_all;
-use palisade_kafka::protocol::{FetchPartition, FetchRequest, FetchTopic};
+use palisade_kafka::messages::{FetchPartition, FetchRequest, FetchTopic};
 use palisade_kafka_records::Batch;
 use palisade_sidecar::admin::{AdminAnswer, CreateStreamRequest};
 use palisade_sidecar::types::Policy;
@@ -160,7 +160,11 @@ async fn fetch(place: Place, from: u64) -> Result<Fetched, Error> {
         max_bytes: FETCH_BYTES,
         isolation_level: READ_COMMITTED,
         session_epoch: -1,
-        topics: vec![FetchTopic { topic: place.stream.into(), partitions: vec![partition] }],
+        topics: vec![FetchTopic {
+            topic: place.stream.into(),
+            partitions: vec![partition],
+            topic_id: 0,
+        }],
         ..Default::default()
     };
     let mut connection = Connection::default();

@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
-use palisade_kafka::protocol::{
-    Encoder, ErrorCode, PartitionProduceData, ProduceRequest, ProduceResponse, Records,
-    TopicProduceData,
+use palisade_kafka::messages::{
+    EndTxnRequest, InitProducerIdRequest, PartitionProduceData, PendingPartition, PendingTopic,
+    ProduceRequest, Records, TopicProduceData, TxnOffsetCommitRequest,
 };
 use palisade_kafka_records::{BatchBuilder, Producer, set_append_time};
 use palisade_testkit::Error;
@@ -12,14 +12,12 @@ use palisade_testkit::Error;
 use super::connection::{Connection, any_broker, check};
 use super::group::GroupMember;
 
-const PRODUCE: (i16, i16) = (0, 12);
-const INIT_PRODUCER_ID: (i16, i16) = (22, 4);
-const END_TXN: (i16, i16) = (26, 5);
-const TXN_OFFSET_COMMIT: (i16, i16) = (28, 5);
+const PRODUCE_VERSION: i16 = 12;
+const INIT_PRODUCER_ID_VERSION: i16 = 4;
+const END_TXN_VERSION: i16 = 5;
+const TXN_OFFSET_COMMIT_VERSION: i16 = 5;
 
 const TIMEOUT_MS: i32 = 8_000;
-/// The length of a compact array with one element.
-const ONE_ELEMENT: i8 = 2;
 /// The byte of a batch, and the bit in it, that make the batch part of a transaction.
 const TRANSACTIONAL: (usize, u8) = (22, 0x10);
 
@@ -36,14 +34,15 @@ impl TransactionalProducer {
         let name = name.to_owned();
         let mut connection = Connection::default();
         let coordinator = connection.find_coordinator(&name, 1).await?;
-        let write = |request: &mut Encoder| {
-            request.write(&name);
-            request.write(&TIMEOUT_MS);
-            request.write(&-1_i64);
-            request.write(&-1_i16);
-            request.end_struct();
+        let request = InitProducerIdRequest {
+            transactional_id: Some(name.clone()),
+            transaction_timeout_ms: TIMEOUT_MS,
+            ..Default::default()
         };
-        let producer = ask(&mut connection, coordinator, INIT_PRODUCER_ID, write).await?;
+        let started = connection.call_at(coordinator, INIT_PRODUCER_ID_VERSION, &request).await?;
+        check(started.error_code)?;
+        let producer =
+            Producer { id: started.producer_id, epoch: started.producer_epoch, sequence: 0 };
         Ok(TransactionalProducer { name, connection, coordinator, producer })
     }
 
@@ -65,9 +64,7 @@ impl TransactionalProducer {
         };
         let mut connection = Connection::default();
         let leader = connection.find_leader(any_broker(), topic).await?;
-        let mut response =
-            connection.call_flexible(leader, PRODUCE, |it| it.write(&request)).await?;
-        let response: ProduceResponse = response.read()?;
+        let response = connection.call_at(leader, PRODUCE_VERSION, &request).await?;
         let produced = &response.responses[0].partition_responses[0];
         check(produced.error_code)?;
         Ok(produced.base_offset.try_into()?)
@@ -80,57 +77,34 @@ impl TransactionalProducer {
         topic: &str,
         offset: i64,
     ) -> Result<(), Error> {
-        let write = |request: &mut Encoder| {
-            request.write(&self.name);
-            request.write(&group.to_owned());
-            request.write(&self.producer.id);
-            request.write(&self.producer.epoch);
-            request.write(&member.generation);
-            request.write(&member.id);
-            // This is the member's instance id.
-            request.write(&group.to_owned());
-            request.write(&ONE_ELEMENT);
-            request.write(&topic.to_owned());
-            request.write(&ONE_ELEMENT);
-            request.write(&0_i32);
-            request.write(&offset);
-            request.write(&-1_i32);
-            request.write(&None::<String>);
-            (0..3).for_each(|_| request.end_struct());
+        let partitions = vec![PendingPartition { committed_offset: offset, ..Default::default() }];
+        let request = TxnOffsetCommitRequest {
+            transactional_id: self.name.clone(),
+            group_id: group.into(),
+            producer_id: self.producer.id,
+            producer_epoch: self.producer.epoch,
+            generation_id: member.generation,
+            member_id: member.id.clone(),
+            group_instance_id: Some(group.into()),
+            topics: vec![PendingTopic { name: topic.into(), partitions }],
         };
         let to = &mut member.coordinator;
-        let mut response =
-            to.connection.call_flexible(to.address, TXN_OFFSET_COMMIT, write).await?;
-        let _throttle: i32 = response.read()?;
-        let _topics: i8 = response.read()?;
-        let _name: String = response.read()?;
-        let _partitions: i8 = response.read()?;
-        let _index: i32 = response.read()?;
-        check(response.read()?)
+        let stored = to.connection.call_at(to.address, TXN_OFFSET_COMMIT_VERSION, &request).await?;
+        check(stored.topics[0].partitions[0].error_code)
     }
 
+    /// Ends the transaction. The response names the producer of the next one.
     pub(super) async fn end(&mut self, commits: bool) -> Result<(), Error> {
-        let write = |request: &mut Encoder| {
-            request.write(&self.name);
-            request.write(&self.producer.id);
-            request.write(&self.producer.epoch);
-            request.write(&commits);
-            request.end_struct();
+        let request = EndTxnRequest {
+            transactional_id: self.name.clone(),
+            producer_id: self.producer.id,
+            producer_epoch: self.producer.epoch,
+            committed: commits,
         };
-        self.producer = ask(&mut self.connection, self.coordinator, END_TXN, write).await?;
+        let ended = self.connection.call_at(self.coordinator, END_TXN_VERSION, &request).await?;
+        check(ended.error_code)?;
+        self.producer =
+            Producer { id: ended.producer_id, epoch: ended.producer_epoch, sequence: 0 };
         Ok(())
     }
-}
-
-/// Sends a request whose response names the producer of the next transaction.
-async fn ask(
-    connection: &mut Connection,
-    coordinator: IpAddr,
-    api: (i16, i16),
-    write: impl FnOnce(&mut Encoder),
-) -> Result<Producer, Error> {
-    let mut response = connection.call_flexible(coordinator, api, write).await?;
-    let _throttle: i32 = response.read()?;
-    check(response.read::<ErrorCode>()?)?;
-    Ok(Producer { id: response.read()?, epoch: response.read()?, sequence: 0 })
 }

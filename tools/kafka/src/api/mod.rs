@@ -82,6 +82,11 @@ macro_rules! serve {
         }
     };
     ($($module:ident::$request:ident,)*) => {
+        #[expect(unused_imports, unreachable_pub, reason = "`login` is listed twice")]
+        pub(crate) mod messages {
+            $(pub use super::$module::*;)*
+        }
+
         pub(crate) const SERVED: &[Api] = &[$($module::$request::API),*];
 
         #[inline] // See `fuzzing::request`.

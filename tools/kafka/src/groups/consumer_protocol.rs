@@ -12,6 +12,7 @@ const VERSION_MAX: i16 = 3;
 const NULL_LENGTH: i32 = -1;
 
 messages! {
+    pub(crate);
     ClassicSubscription {
         topics: Vec<String>;
         user_data: Bytes;

@@ -28,6 +28,7 @@ const CLASSIC_VERSION: i16 = 0;
 const POSTCARD_VERSION: i16 = 1;
 
 messages! {
+    pub(crate);
     StoredGroup {
         generation: i32;
         protocol_type: String;

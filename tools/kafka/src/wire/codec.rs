@@ -342,7 +342,7 @@ impl<T: Wire> Wire for Option<Vec<T>> {
 
 /// A struct that may be null.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Nullable<T>(pub(crate) Option<T>);
+pub struct Nullable<T>(pub Option<T>);
 
 impl<T: Wire> Wire for Nullable<T> {
     fn encode(&self, encoder: &mut Encoder) {

@@ -9,9 +9,9 @@ pub struct ErrorCode(pub i16);
 /// An error code with the message that some responses can carry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Failure {
-    pub code: ErrorCode,
-    pub message: String,
+pub(crate) struct Failure {
+    pub(crate) code: ErrorCode,
+    pub(crate) message: String,
 }
 
 impl ErrorCode {
@@ -94,19 +94,19 @@ impl ErrorCode {
     pub const INVALID_REGULAR_EXPRESSION: ErrorCode = ErrorCode(128);
 
     /// Returns the code of a result.
-    pub fn of<T>(result: &Result<T, ErrorCode>) -> ErrorCode {
+    pub(crate) fn of<T>(result: &Result<T, ErrorCode>) -> ErrorCode {
         result.as_ref().err().copied().unwrap_or_default()
     }
 
     /// Adds a message to this code.
-    pub fn because(self, message: impl ToString) -> Failure {
+    pub(crate) fn because(self, message: impl ToString) -> Failure {
         Failure { code: self, message: message.to_string() }
     }
 }
 
 impl Failure {
     /// Returns the `error_code` and the `error_message` of a result.
-    pub fn fields_of<T>(result: &Result<T, Failure>) -> (ErrorCode, Option<String>) {
+    pub(crate) fn fields_of<T>(result: &Result<T, Failure>) -> (ErrorCode, Option<String>) {
         match result {
             Ok(_) => (ErrorCode::NONE, None),
             Err(failure) => (failure.code, failure.text()),

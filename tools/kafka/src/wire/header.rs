@@ -8,10 +8,11 @@ use super::{DecodeError, Decoder, Encoder, ErrorCode, Wire};
 
 pub(crate) const API_VERSIONS_KEY: i16 = 18;
 
+/// An API that the broker serves.
 #[derive(Debug)]
-pub(crate) struct Api {
-    pub(crate) name: &'static str,
-    pub(crate) key: i16,
+pub struct Api {
+    pub name: &'static str,
+    pub key: i16,
     pub(crate) versions: RangeInclusive<i16>,
     pub(crate) flexible_since: Option<i16>,
 }
@@ -20,10 +21,17 @@ impl Api {
     pub(crate) fn is_flexible(&self, version: i16) -> bool {
         self.flexible_since.is_some_and(|first| version >= first)
     }
+
+    /// Returns the newest version with the classic encoding, or else the oldest version. Classic
+    /// versions name each topic by its name.
+    pub fn classic_version(&self) -> i16 {
+        let classic = self.versions.clone().rfind(|version| !self.is_flexible(*version));
+        classic.unwrap_or(*self.versions.start())
+    }
 }
 
 /// The body of a request.
-pub(crate) trait Request: Wire {
+pub trait Request: Wire {
     const API: Api;
     type Response: Wire;
 }

@@ -1,6 +1,6 @@
 //! The macro that declares messages.
 
-/// Declares structs with their encoding. They are private to the crate, unless `pub;` comes first.
+/// Declares structs with their encoding. They are public, unless `pub(crate);` comes first.
 ///
 /// After its type, a field may list the versions that have it, such as `, in 3..`, then a default,
 /// such as `, or -1`, and then a tag, such as `, tag 0`. A semicolon ends it. A tagged field is
@@ -12,8 +12,8 @@ macro_rules! messages {
     (@has $version:expr, $versions:expr) => { $versions.contains(&$version) };
     (@untagged) => { true };
     (@untagged $tag:literal) => { false };
-    (pub; $($rest:tt)*) => { messages!(@declare pub, $($rest)*); };
-    ($name:ident $($rest:tt)*) => { messages!(@declare pub(crate), $name $($rest)*); };
+    (pub(crate); $($rest:tt)*) => { messages!(@declare pub(crate), $($rest)*); };
+    ($name:ident $($rest:tt)*) => { messages!(@declare pub, $name $($rest)*); };
     (@declare $vis:vis, $($name:ident {
         $($field:ident: $type:ty
             $(, in $versions:expr)? $(, or $default:expr)? $(, tag $tag:literal)?;)*

@@ -7,8 +7,9 @@ mod messages;
 #[cfg(test)]
 pub(crate) mod oracle;
 
-pub(crate) use codec::Nullable;
-pub use codec::{DecodeError, Decoder, ELEMENTS_MAX, Encoder, Records, Wire};
-pub use error::{ErrorCode, Failure};
-pub(crate) use header::{API_VERSIONS_KEY, Api, Header, Reply, Request, api};
+pub use codec::{DecodeError, Decoder, ELEMENTS_MAX, Encoder, Nullable, Records, Wire};
+pub use error::ErrorCode;
+pub(crate) use error::Failure;
+pub(crate) use header::{API_VERSIONS_KEY, Header, Reply, api};
+pub use header::{Api, Request};
 pub(crate) use messages::messages;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use palisade_cluster::InProcess;
 use palisade_engine::{AppendOptions, OwnershipEvent, RecordBatch};
 use palisade_kafka::BrokerConfig;
-use palisade_kafka::protocol::{ErrorCode, HeartbeatRequest};
+use palisade_kafka::messages::{ErrorCode, HeartbeatRequest};
 use palisade_sidecar::NodeConfig;
 use palisade_sidecar::admin::{
     AdminAnswer, AdminChange, AdminClient, ChangeRequest, CreateQueueRequest, CreateStreamRequest,

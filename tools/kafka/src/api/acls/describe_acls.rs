@@ -52,9 +52,9 @@ messages! {
         throttle_time_ms: i32;
         error_code: ErrorCode;
         error_message: Option<String>;
-        resources: Vec<DescribedResource>;
+        resources: Vec<AclResource>;
     }
-    DescribedResource {
+    AclResource {
         resource_type: i8;
         resource_name: String;
         pattern_type: i8;
@@ -99,7 +99,7 @@ impl Handler for DescribeAclsRequest {
                 }
             }
         }
-        let resources = each(found, |(pattern, acls)| DescribedResource {
+        let resources = each(found, |(pattern, acls)| AclResource {
             resource_type: pattern.resource_type,
             resource_name: pattern.name.to_owned(),
             pattern_type: pattern.pattern_type,

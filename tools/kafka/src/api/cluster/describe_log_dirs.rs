@@ -16,9 +16,9 @@ api! {
 
 messages! {
     DescribeLogDirsRequest {
-        topics: Option<Vec<WantedTopic>>;
+        topics: Option<Vec<LogDirTopic>>;
     }
-    WantedTopic {
+    LogDirTopic {
         topic: String;
         partitions: Vec<i32>;
     }

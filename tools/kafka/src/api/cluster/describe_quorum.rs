@@ -18,9 +18,9 @@ api! {
 
 messages! {
     DescribeQuorumRequest {
-        topics: Vec<WantedTopic>;
+        topics: Vec<WantedQuorum>;
     }
-    WantedTopic {
+    WantedQuorum {
         topic_name: String;
         partitions: Vec<WantedPartition>;
     }
@@ -81,7 +81,7 @@ impl Handler for DescribeQuorumRequest {
     async fn answer(&self, call: &Call<'_>) -> Result<DescribeQuorumResponse, Failure> {
         let topic_name = METADATA_TOPIC.to_owned();
         let partitions = vec![WantedPartition::default()];
-        if self.topics != [WantedTopic { topic_name: topic_name.clone(), partitions }] {
+        if self.topics != [WantedQuorum { topic_name: topic_name.clone(), partitions }] {
             return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.into());
         }
         let mut status = call.cluster.admin.status(DEADLINE).await.map_err(unavailable)?;

@@ -26,9 +26,9 @@ messages! {
     }
     ConsumerGroupDescribeResponse {
         throttle_time_ms: i32;
-        groups: Vec<DescribedGroup>;
+        groups: Vec<ConsumerGroup>;
     }
-    DescribedGroup {
+    ConsumerGroup {
         error_code: ErrorCode;
         error_message: Option<String>;
         group_id: String;
@@ -36,10 +36,10 @@ messages! {
         group_epoch: i32;
         assignment_epoch: i32;
         assignor_name: String;
-        members: Vec<DescribedMember>;
+        members: Vec<ConsumerGroupMember>;
         authorized_operations: i32, or i32::MIN;
     }
-    DescribedMember {
+    ConsumerGroupMember {
         member_id: String;
         instance_id: Option<String>;
         rack_id: Option<String>;
@@ -48,14 +48,14 @@ messages! {
         client_host: String;
         subscribed_topic_names: Vec<String>;
         subscribed_topic_regex: Option<String>;
-        assignment: Assignment;
-        target_assignment: Assignment;
+        assignment: DescribedAssignment;
+        target_assignment: DescribedAssignment;
         member_type: i8, in 1..;
     }
-    Assignment {
-        topic_partitions: Vec<AssignedTopic>;
+    DescribedAssignment {
+        topic_partitions: Vec<DescribedAssignedTopic>;
     }
-    AssignedTopic {
+    DescribedAssignedTopic {
         topic_id: u128;
         topic_name: String;
         partitions: Vec<i32>;
@@ -83,8 +83,8 @@ impl Handler for ConsumerGroupDescribeRequest {
     }
 }
 
-fn failed(id: &str, failure: &Failure) -> DescribedGroup {
-    DescribedGroup {
+fn failed(id: &str, failure: &Failure) -> ConsumerGroup {
+    ConsumerGroup {
         group_id: id.to_owned(),
         error_code: failure.code,
         error_message: failure.text(),
@@ -92,13 +92,13 @@ fn failed(id: &str, failure: &Failure) -> DescribedGroup {
     }
 }
 
-async fn describe(call: &Call<'_>, id: &str) -> Result<DescribedGroup, Failure> {
+async fn describe(call: &Call<'_>, id: &str) -> Result<ConsumerGroup, Failure> {
     let group_id = id.to_owned();
     let table = call.cluster.table();
     let inspect = move |group: &Group| {
         // After this error, clients ask for a classic group.
         let consumers = group.consumer().ok_or(ErrorCode::GROUP_ID_NOT_FOUND)?;
-        Ok(DescribedGroup {
+        Ok(ConsumerGroup {
             group_id,
             group_state: consumers.state_name().to_owned(),
             group_epoch: consumers.epoch(),
@@ -111,19 +111,19 @@ async fn describe(call: &Call<'_>, id: &str) -> Result<DescribedGroup, Failure> 
     Ok(call.view_group(id, inspect).await?)
 }
 
-fn describe_member(table: &RoutingTable, id: &str, member: &Member) -> DescribedMember {
+fn describe_member(table: &RoutingTable, id: &str, member: &Member) -> ConsumerGroupMember {
     let named = |(topic_id, partitions)| {
-        Some(AssignedTopic {
+        Some(DescribedAssignedTopic {
             topic_id,
             topic_name: table.stream_by_id(topic_id)?.name.clone(),
             partitions,
         })
     };
-    let assignment = |topics: BTreeMap<_, _>| Assignment {
+    let assignment = |topics: BTreeMap<_, _>| DescribedAssignment {
         topic_partitions: topics.into_iter().filter_map(named).collect(),
     };
     let stored = member.stored.clone();
-    DescribedMember {
+    ConsumerGroupMember {
         member_id: id.to_owned(),
         instance_id: stored.instance_id,
         rack_id: stored.rack_id,

@@ -22,10 +22,10 @@ api! {
 messages! {
     ElectLeadersRequest {
         election_type: i8, in 1..;
-        topic_partitions: Option<Vec<WantedTopic>>;
+        topic_partitions: Option<Vec<ElectionTopic>>;
         timeout_ms: i32;
     }
-    WantedTopic {
+    ElectionTopic {
         topic: String;
         partitions: Vec<i32>;
     }
@@ -72,13 +72,14 @@ impl Handler for ElectLeadersRequest {
         if ![PREFERRED, UNCLEAN].contains(&self.election_type) {
             return Err(ErrorCode::INVALID_REQUEST.because("the type of election is unknown"));
         }
-        let whole = |stream: &StreamRoute| WantedTopic {
+        let whole = |stream: &StreamRoute| ElectionTopic {
             topic: stream.name.clone(),
             partitions: (0..).take(stream.partitions.len()).collect(),
         };
         let all = || each(call.cluster.table().streams().filter(|it| is_topic(it)), whole);
         let mut replica_election_results = Vec::new();
-        for WantedTopic { topic, partitions } in &self.topic_partitions.clone().unwrap_or_else(all)
+        for ElectionTopic { topic, partitions } in
+            &self.topic_partitions.clone().unwrap_or_else(all)
         {
             let electing = in_parallel(partitions, CHANGES_AT_ONCE, |&index| async move {
                 result(index, &elect(call.cluster, topic, index, self.election_type).await)
