@@ -77,6 +77,10 @@ pub enum ImportError {
 }
 
 /// Verifies batches that lie back to back.
+///
+/// # Errors
+///
+/// A batch is damaged or cut off.
 pub fn split(mut bytes: Bytes) -> Result<Vec<StoredBatch>, FormatError> {
     let mut batches = Vec::new();
     while !bytes.is_empty() {
@@ -139,6 +143,10 @@ pub fn set_backdated(gate: &Gate, stream: StreamId, is_backdated: bool) {
 
 /// Reads the batches from `from` on as they would be without transactions. It waits while an open
 /// transaction holds `from` back.
+///
+/// # Errors
+///
+/// The errors of [`Partition::read`].
 pub async fn export(
     partition: &Partition,
     from: Offset,
@@ -164,6 +172,10 @@ pub async fn export(
 
 /// Commits those of the batches that the log lacks, and makes it start at `start`. The call is safe
 /// to repeat, but fails if the log ends among the batches with anything else.
+///
+/// # Errors
+///
+/// [`ImportError`]. The log keeps the batches that it has committed before the error.
 pub async fn import(
     partition: &Partition,
     start: Offset,

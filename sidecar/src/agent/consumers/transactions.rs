@@ -50,7 +50,6 @@ impl Remote {
 }
 
 /// The transactions of a node, for its data port and for a broker. It has no stable API.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct NodeTransactions {
     pub(crate) host: Arc<ConsumerHost>,
@@ -59,12 +58,20 @@ pub struct NodeTransactions {
 
 impl NodeTransactions {
     /// Has the voters create the stream of the coordinators, unless it exists.
+    ///
+    /// # Errors
+    ///
+    /// The voters do not answer, or refuse the stream.
     pub async fn create_coordinators(&self) -> Result<(), DataError> {
         let context = self.context.clone();
         self.host.off_shard(async move { voters::create_coordinators(&context).await }).await
     }
 
     /// Returns the coordinator in a partition of that stream, if this node hosts it.
+    ///
+    /// # Errors
+    ///
+    /// [`DataError::NotOwner`]: another node hosts it, or none does yet.
     pub fn coordinator(&self, partition: u32) -> Result<Coordinator, DataError> {
         let stream = StreamId(lock(&self.host.remote.coordinators).ok_or(DataError::NotOwner)?);
         let id = PartitionId { stream, index: PartitionIndex(partition) };
@@ -75,6 +82,10 @@ impl NodeTransactions {
     }
 
     /// Takes a partition's ticket. Call it before [`join`](Self::join).
+    ///
+    /// # Errors
+    ///
+    /// The coordinators are not known yet, or the partition takes no appends.
     pub async fn ticket(&self, partition: &Partition) -> Result<Ticket, DataError> {
         self.find_coordinators().await?;
         partition.ticket().await.map_err(append_error)
@@ -82,6 +93,10 @@ impl NodeTransactions {
 
     /// Has the coordinator confirm that the claim's transaction is undecided and includes these
     /// partitions.
+    ///
+    /// # Errors
+    ///
+    /// The coordinator does not answer, or has fenced the producer.
     pub async fn join(
         &self,
         claim: Claim,
