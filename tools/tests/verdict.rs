@@ -108,7 +108,7 @@ fn record_without_a_key_is_named_and_blank_lines_at_the_end_are_no_records() {
     run(&cluster, "stream create c --compact", "");
 
     run(&cluster, "produce c --key-separator :", "a:1\r\n\r\n\n");
-    let (code, _, errors) = attempt(&cluster, "produce c --key-separator :", "a:2\n\nb:3\n");
+    let (code, _, errors) = attempt(&cluster, "produce c --key-separator :", "a:2\nno key\nb:3\n");
 
     assert!(code != 0 && errors.contains("record 2 of standard input"), "{errors}");
     assert!(run(&cluster, "stream show c", "").contains("below 0"));
