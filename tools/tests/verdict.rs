@@ -103,6 +103,18 @@ fn stream_shows_its_offsets_and_is_trimmed() {
 }
 
 #[test]
+fn pair_that_may_continue_on_one_disk_is_a_finding() {
+    let cluster = Cluster::formed(1, 2);
+    let is_found = || attempt(&cluster, "doctor --json", "").1.contains("continues_on_one_disk");
+
+    run(&cluster, "stream create s --replicas 2 --min-replicas 1", "");
+    cluster.until("doctor names the stream", is_found);
+
+    run(&cluster, "stream set s --min-replicas 0", "");
+    cluster.until("the finding has ended", || !is_found());
+}
+
+#[test]
 fn record_without_a_key_is_named_and_blank_lines_at_the_end_are_no_records() {
     let cluster = Cluster::formed(1, 1);
     run(&cluster, "stream create c --compact", "");

@@ -69,6 +69,7 @@ impl Finding {
             | "shared_failure_domain"
             | "single_copy"
             | "single_acknowledgement"
+            | "continues_on_one_disk"
             | "no_failure_tolerated"
             | "host_holds_quorum"
             | "rack_holds_quorum"

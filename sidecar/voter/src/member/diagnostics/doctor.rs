@@ -52,10 +52,7 @@ pub(crate) fn check_streams<'s>(
     let stuck: Vec<_> =
         streams.filter(|(_, replicas, quorum)| *replicas > 1 && *quorum == 1).collect();
     let (name, replicas, _) = stuck.first()?;
-    let more = match stuck.len() - 1 {
-        0 => String::new(),
-        more => format!(" and {more} more"),
-    };
+    let more = and_more(stuck.len());
     let what = format!(
         "acknowledged by one replica: {name}{more}; if the owner fails, all {replicas} replicas \
          must answer before a new owner can be elected"
@@ -72,10 +69,7 @@ pub(crate) fn check_single_replicas<'s>(
 ) -> Option<Finding> {
     let alone: Vec<_> = alone.filter(|_| nodes > 1).collect();
     let name = alone.first()?;
-    let more = match alone.len() - 1 {
-        0 => String::new(),
-        more => format!(" and {more} more"),
-    };
+    let more = and_more(alone.len());
     let what = format!(
         "partitions with one replica: {name}{more}; while its node is down, such a partition \
          cannot be written or read"
@@ -83,6 +77,28 @@ pub(crate) fn check_single_replicas<'s>(
     let advice = "if the stream declares more, repair the failed node; otherwise \
                   `palisade stream set NAME --replicas 3`";
     Some(Finding::new("single_copy", what, advice))
+}
+
+/// Reports the streams that go on acknowledging when only one of their replicas is left.
+pub(crate) fn check_minimum_of_one<'s>(streams: impl Iterator<Item = &'s str>) -> Option<Finding> {
+    let streams: Vec<_> = streams.collect();
+    let name = streams.first()?;
+    let more = and_more(streams.len());
+    let what = format!(
+        "streams that continue on one replica: {name}{more}; records that are acknowledged then \
+         are lost with that one disk"
+    );
+    let advice = "`palisade stream set NAME --min-replicas 0` makes a stream wait for its ack \
+                  quorum, and so does Kafka's `min.insync.replicas=2`";
+    Some(Finding::new("continues_on_one_disk", what, advice))
+}
+
+/// Returns the words after the first of `count` names.
+fn and_more(count: usize) -> String {
+    match count - 1 {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    }
 }
 
 /// Reports a cluster that can store nothing. `nodes` counts those that are not retired.

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use palisade_sidecar_metadata::millis::millis;
-use palisade_sidecar_metadata::state::{Duty, Refusal};
+use palisade_sidecar_metadata::state::{Duty, Refusal, TRANSACTIONS_STREAM};
 use palisade_sidecar_metadata::status::Finding;
 
 use super::doctor::{
-    VoterSummary, check_failed_replicas, check_node_count, check_served, check_single_replicas,
-    check_streams, examine,
+    VoterSummary, check_failed_replicas, check_minimum_of_one, check_node_count, check_served,
+    check_single_replicas, check_streams, examine,
 };
 use crate::member::context::VoterContext;
 use crate::member::metadata_role::MetadataRole;
@@ -48,6 +48,14 @@ impl MetadataRole {
         let alone = alone.map(|it| it.name.as_str());
         let serving = view.nodes().filter(|node| !node.gone && node.duty == Duty::Serving).count();
         findings.extend(check_single_replicas(alone, serving));
+        // A stream's groups follow it, and no acknowledged transaction depends on one coordinator.
+        let continuing = view.streams().filter(|stream| {
+            !stream.stores_groups()
+                && stream.name != TRANSACTIONS_STREAM
+                && stream.replicas > 1
+                && view.min_replicas(stream.uuid) == Some(1)
+        });
+        findings.extend(check_minimum_of_one(continuing.map(|stream| stream.name.as_str())));
         findings.extend(check_failed_replicas(&view.name_failed_copies()));
         findings.extend(super::replaced_directories::check(&view));
         findings.extend(super::paused_users::check(&view));
