@@ -131,6 +131,15 @@ async fn partitions_to_produce_to(
     }
     let is_hashed = args.key.is_some() || args.key_separator.is_some() && args.partition.is_none();
     if !is_hashed && args.partitions.is_none() {
+        // An earlier run may have stored the input in a partition that no node serves now.
+        let may_repeat = args.producer.is_some() && args.partition.is_none();
+        if may_repeat && count(client, &args.client, stream).await.map_err(classify)?.is_none() {
+            bail!(Refusal(format!(
+                "cannot look for repeated input, because no voter is reachable to report how many \
+                 partitions {stream:?} has; choose a partition with --partition, or give the count \
+                 with --partitions"
+            )));
+        }
         return partitions(client, &args.client, stream, args.partition).await;
     }
     let all = count(client, &args.client, stream).await.map_err(classify)?;

@@ -138,7 +138,14 @@ async fn feed(
 ) -> anyhow::Result<()> {
     let mut held = Vec::new().into_iter();
     if let Some(name) = args.producer {
-        let resumed = Resend { client, args, name }.skip_repeated(used, batches).await?;
+        // Before the stream grew, the key may have hashed to another partition.
+        let all = if args.key.is_some() && args.partitions.is_none() {
+            client.partitions(&args.stream).await.map_err(super::classify)?
+        } else {
+            None
+        };
+        let searched = all.map_or_else(|| used.to_vec(), |count| (0..count).collect());
+        let resumed = Resend { client, args, name }.skip_repeated(&searched, batches).await?;
         for (partition, repeated) in resumed.repeated {
             writers.resume(partition, repeated.batches);
             totals.update(partition, |sent| sent.repeated = repeated.records);

@@ -86,3 +86,17 @@ fn input_that_can_no_longer_be_compared_is_refused() {
 
     assert_eq!(produce(&cluster, "s --producer 7", "friday\n"), None);
 }
+
+#[test]
+fn resend_with_a_key_is_not_stored_again_after_the_stream_has_grown() {
+    let cluster = Cluster::formed(1, 1);
+    done(&cluster, "stream create s --deadline 20s", "");
+    let resend = |key: u32| produce(&cluster, &format!("s --key {key} --producer {key}"), "once\n");
+    (1..=4).for_each(|key| assert_eq!(resend(key), Some([1, 0])));
+    done(&cluster, "stream grow s --partitions 16 --deadline 20s", "");
+
+    let answers: Vec<_> = (1..=4).map(resend).collect();
+
+    assert!(answers.contains(&None), "some key has moved: {answers:?}");
+    assert_eq!(count(&cluster, "s"), 4);
+}
