@@ -90,7 +90,6 @@ impl<'a> Printer<'a> {
         while self.left > 0 {
             if !self.ends.is_empty() && Instant::now() >= self.commit_at {
                 match self.commit().await {
-                    // Each partition's next read commits again, even if it is empty.
                     Err(error) if self.args.follow && is_transient(&error) => {
                         eprintln!("the positions were not committed: {error}");
                     }
@@ -168,7 +167,11 @@ impl<'a> Printer<'a> {
     }
 
     async fn commit(&mut self) -> Result<(), ClientError> {
-        let committed = self.positions.commit(std::mem::take(&mut self.ends)).await;
+        let committed = self.positions.commit(self.ends.clone()).await;
+        // A command that follows goes on after a passing error, and commits these positions again.
+        if !(self.args.follow && committed.as_ref().is_err_and(is_transient)) {
+            self.ends.clear();
+        }
         self.commit_at = Instant::now() + COMMIT_PAUSE;
         committed
     }
