@@ -16,15 +16,15 @@ use crate::outcome::{Outcome, UsageError};
 pub(crate) fn run(path: &Path, is_raw: bool, json: bool) -> anyhow::Result<Outcome> {
     if path.is_dir() {
         list(path, json)?;
+        Ok(Outcome::Done)
     } else {
         let file = KeptFile::at(path).ok_or_else(|| {
             let what =
                 "is neither a data directory nor a `.records` file from its `set-aside` directory";
             anyhow!(UsageError(format!("{} {what}", path.display())))
         })?;
-        print_records(&file, is_raw, json)?;
+        print_records(&file, is_raw, json)
     }
-    Ok(Outcome::Done)
 }
 
 fn list(directory: &Path, json: bool) -> anyhow::Result<()> {
@@ -49,7 +49,7 @@ fn list(directory: &Path, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn print_records(file: &KeptFile, is_raw: bool, is_json: bool) -> anyhow::Result<()> {
+fn print_records(file: &KeptFile, is_raw: bool, is_json: bool) -> anyhow::Result<Outcome> {
     let mut batches = file.batches()?;
     let mut printer = Printer::new(Selection {
         partition: file.partition.index.0,
@@ -69,6 +69,5 @@ fn print_records(file: &KeptFile, is_raw: bool, is_json: bool) -> anyhow::Result
         }
         Ok(())
     })?;
-    printer.warn_if_withheld();
-    failure.map_or(Ok(()), |error| Err(error.into()))
+    failure.map_or(Ok(printer.finish()), |error| Err(error.into()))
 }

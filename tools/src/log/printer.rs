@@ -9,6 +9,7 @@ use palisade_engine::id::Offset;
 use palisade_engine::offline::{BatchStatus, Visibility};
 
 use crate::kafka_batch::{Shown, for_each_record};
+use crate::outcome::Outcome;
 
 /// The records to print, and their format.
 pub(super) struct Selection {
@@ -80,14 +81,15 @@ impl Printer {
         Ok(if self.printed == records_max { ControlFlow::Break(()) } else { flow })
     }
 
-    /// Tells the user of records that were skipped although they may belong to the log.
-    pub(super) fn warn_if_withheld(&self) {
-        if let Some(offset) = self.first_withheld {
-            eprintln!(
-                "palisade: warning: the transaction at offset {offset} has no end here, so some \
-                 records from that offset on were not printed; --raw prints them, marked"
-            );
-        }
+    /// The outcome is unknown if records were skipped although they may belong to the log. This
+    /// then tells the user.
+    pub(super) fn finish(&self) -> Outcome {
+        let Some(offset) = self.first_withheld else { return Outcome::Done };
+        eprintln!(
+            "palisade: the transaction at offset {offset} has no end here, so some records from \
+             that offset on were not printed; --raw prints them, marked"
+        );
+        Outcome::Unknown
     }
 }
 

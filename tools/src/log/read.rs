@@ -26,7 +26,7 @@ pub(crate) fn run(args: &LogReadArgs, json: bool) -> anyhow::Result<Outcome> {
         Start::Oldest | Start::Time(_) | Start::Ago(_) => None,
     };
     args.from.warn_if_ahead();
-    let (failed, failure) = mpsc::channel();
+    let (ended, end) = mpsc::channel();
     let printer = Printer::new(Selection {
         partition: name.index.0,
         from: from.unwrap_or(Offset(0)),
@@ -36,44 +36,40 @@ pub(crate) fn run(args: &LogReadArgs, json: bool) -> anyhow::Result<Outcome> {
         is_json: json,
     });
     let out = BufWriter::with_capacity(1 << 20, std::io::stdout());
-    let mut output = Output { printer, out, failed };
+    let mut output = Output { printer, out, ended };
     // The output is dropped before this returns, so it has reported the result of its final flush.
-    let outcome = offline::read_raw(&args.directory, &name, from, move |batch, status| {
+    let read = offline::read_raw(&args.directory, &name, from, move |batch, status| {
         output.print(batch, status)
     });
-    if let Ok(error) = failure.try_recv() {
-        return Err(error.into());
-    }
-    outcome.map_err(super::offline_error)?;
-    Ok(Outcome::Done)
+    let outcome = end.try_recv().ok().transpose()?;
+    read.map_err(super::offline_error)?;
+    Ok(outcome.expect("the output has reported when it was dropped"))
 }
 
-/// Prints on the thread of the read, and sends its errors back.
+/// Prints on the thread of the read, and sends its result back.
 struct Output {
     printer: Printer,
     out: BufWriter<Stdout>,
-    failed: mpsc::Sender<std::io::Error>,
+    ended: mpsc::Sender<std::io::Result<Outcome>>,
 }
 
 impl Output {
     fn print(&mut self, batch: &StoredBatch, status: BatchStatus) -> ControlFlow<()> {
         self.printer.print(&mut self.out, batch, status).unwrap_or_else(|error| {
-            self.fail(error);
+            self.report(Err(error));
             ControlFlow::Break(())
         })
     }
 
-    fn fail(&self, error: std::io::Error) {
-        // Only the first error is used.
-        let _ = self.failed.send(error);
+    fn report(&self, result: std::io::Result<Outcome>) {
+        // Only the first result is used.
+        let _ = self.ended.send(result);
     }
 }
 
 impl Drop for Output {
     fn drop(&mut self) {
-        if let Err(error) = self.out.flush() {
-            self.fail(error);
-        }
-        self.printer.warn_if_withheld();
+        let flushed = self.out.flush();
+        self.report(flushed.map(|()| self.printer.finish()));
     }
 }

@@ -46,7 +46,7 @@ fn read_prints_hidden_records_only_with_raw() {
     let raw = read(scratch.path(), &["--raw"]);
     let json = read(scratch.path(), &["--raw", "--json", "--from", "2", "--limit", "1"]);
 
-    assert!(plain.status.success(), "{plain:?}");
+    assert_eq!([plain.status.code(), raw.status.code()], [Some(4), Some(0)], "{plain:?}");
     assert_eq!(text(&plain.stdout), "plain\ncommitted\n");
     assert!(text(&plain.stderr).contains("at offset 6 has no end"), "{plain:?}");
     assert_eq!(
@@ -76,6 +76,7 @@ fn kept_prints_hidden_records_only_with_raw() {
     let raw = palisade(&["log", "kept", path.to_str().unwrap(), "--raw"], b"");
 
     assert_eq!(text(&plain.stdout), "plain\ncommitted\nbehind\n");
+    assert_eq!([plain.status.code(), raw.status.code()], [Some(4), Some(0)], "{plain:?}");
     assert!(text(&plain.stderr).contains("--raw"), "{plain:?}");
     assert_eq!(
         text(&raw.stdout),
