@@ -106,9 +106,11 @@ fn trim_is_refused_until_the_open_transaction_has_ended() {
     run(&cluster, "stream create s", "");
     let open = OpenProducer::start(&cluster, "--transaction job", "debit\n");
 
-    let (code, _, errors) = attempt(&cluster, "stream trim s --all --yes", "");
+    for trim in ["stream trim s --all --dry-run", "stream trim s --all --yes"] {
+        let (code, _, errors) = attempt(&cluster, trim, "");
 
-    assert!(code == 3 && errors.contains("an open transaction hides"), "{code}: {errors}");
+        assert!(code == 3 && errors.contains("an open transaction hides"), "{code}: {errors}");
+    }
     assert_eq!(open.finish().0, 0);
     assert_eq!(sorted_lines(&cluster, "s"), ["debit"]);
     run(&cluster, "stream trim s --all --yes", "");

@@ -33,6 +33,10 @@ pub struct LogEntry {
     pub log_start: u64,
     /// The offset after the last committed record.
     pub committed: u64,
+    /// The first offset that an open transaction hides, or else `committed`. A node of release
+    /// 0.4.0 does not report it.
+    #[serde(default)]
+    pub stable: Option<u64>,
     /// The size of the owner's log, without the newest records if only the journal has them yet.
     pub bytes: u64,
     /// The state of compaction, if it is on.
@@ -88,11 +92,13 @@ pub(super) async fn list(State(source): State<Source>, Path(stream): Path<String
 
 /// Returns `None` if the partition has just been closed.
 async fn describe(engine: &Engine, status: &PartitionStatus) -> Option<LogEntry> {
-    let state = engine.partition(&status.id)?.compaction().await.ok()?;
+    let partition = engine.partition(&status.id)?;
+    let state = partition.compaction().await.ok()?;
     Some(LogEntry {
         index: status.id.index.0,
         log_start: status.watermarks.log_start.0,
         committed: status.watermarks.committed.0,
+        stable: Some(partition.stable_offset().min(status.watermarks.committed).0),
         bytes: status.segment_bytes,
         compaction: state.settings.map(|_| LogCompaction {
             cleaned: state.cleaned.0,

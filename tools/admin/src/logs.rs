@@ -136,6 +136,14 @@ pub(crate) async fn trim(args: &StreamTrimArgs, json: bool) -> anyhow::Result<Ou
         if before > log.committed {
             return Err(Refusal(format!("{name}/{index} ends at offset {}", log.committed)).into());
         }
+        // The owner checks this too, but by then other partitions may have been trimmed.
+        if let Some(stable) = log.stable.filter(|stable| before > log.log_start.max(*stable)) {
+            let why = format!(
+                "an open transaction hides the records of {name}/{index} from offset {stable} on; \
+                 `palisade transaction list` shows it"
+            );
+            return Err(Refusal(why).into());
+        }
         planned.push((log, owner, before.max(log.log_start)));
     }
     let offsets: u64 = planned.iter().map(|(log, _, before)| before - log.log_start).sum();
