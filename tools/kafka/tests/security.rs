@@ -264,7 +264,7 @@ fn commit_in_g(topic: &str) -> p::OffsetCommitRequest {
     with!(OffsetCommitRequest { group_id: "g", topics: [topic] })
 }
 
-/// Asserts that every call on the group `g` is refused to a user who may consume only `other`.
+/// Asserts that every call on the group `g` is refused to a user with rights only on `other`.
 fn assert_kept_out(client: &mut TlsClient) {
     let group = || m::GroupId("g".into());
     let describe = m::DescribeGroupsRequest::default().with_groups(vec![group()]);
@@ -276,6 +276,14 @@ fn assert_kept_out(client: &mut TlsClient) {
     assert!(refuses(client, &with!(HeartbeatRequest { group_id: "g" }), GROUP));
     assert!(refuses(client, &with!(SyncGroupRequest { group_id: "g" }), GROUP));
     assert!(refuses(client, &commit_in_g("other"), GROUP));
+    let pending = p::PendingTopic { name: "other".into(), partitions: vec![Default::default()] };
+    let in_transaction = with!(TxnOffsetCommitRequest {
+        transactional_id: "t",
+        group_id: "g",
+        producer_id: 1,
+        topics: [pending]
+    });
+    assert!(refuses(client, &in_transaction, GROUP));
     assert!(refuses(client, &with!(OffsetFetchRequest { group_id: "g" }), GROUP));
     assert!(refuses(client, &with!(OffsetDeleteRequest { group_id: "g" }), GROUP));
     assert_eq!(client.call_in(2, &leave).error_code, GROUP.0);
@@ -296,7 +304,8 @@ fn listed_groups(client: &mut TlsClient) -> usize {
 fn group_is_protected_by_the_topics_of_its_members() {
     let secured = Secured::start();
     let owner = &mut secured.user("owner", json!({ "consume": ["mine"] }));
-    let stranger = &mut secured.user("stranger", json!({ "consume": ["other"] }));
+    let stranger =
+        &mut secured.user("stranger", json!({ "consume": ["other"], "produce": ["other"] }));
     let watcher = &mut secured.user("watcher", json!({ "status": true }));
 
     assert_eq!(join(owner, "m", ".*"), (ErrorCode::NONE, 8));
@@ -312,7 +321,8 @@ fn group_is_protected_by_the_topics_of_its_members() {
 fn group_without_members_is_protected_by_the_topics_of_its_commits() {
     let secured = Secured::start();
     let owner = &mut secured.user("owner", json!({ "consume": ["mine"] }));
-    let stranger = &mut secured.user("stranger", json!({ "consume": ["other"] }));
+    let stranger =
+        &mut secured.user("stranger", json!({ "consume": ["other"], "produce": ["other"] }));
     let commit = |owner: &mut TlsClient| {
         (owner.call(&commit_in_g("mine")).topics[0].partitions[0].error_code, ())
     };

@@ -121,6 +121,6 @@ impl TxnOffsetCommitRequest {
                 Caller { member_id: &member_id, instance_id: instance_id.as_deref(), generation };
             group.accept_transactional_commit(caller, topics, &partitions, now)
         };
-        Ok(call.groups.coordinators.call_in_order(name, check).await?.1)
+        Ok(call.use_group_in_order(name, check).await?.1)
     }
 }
