@@ -27,6 +27,10 @@ impl PausedUsers {
         PausedUsers { lineage, is_held_by_a_node: false, awaited }
     }
 
+    pub(super) fn lineage(&self) -> u64 {
+        self.lineage
+    }
+
     /// Returns the names of the nodes that have not offered their tables yet.
     pub fn awaited(&self) -> impl Iterator<Item = &str> {
         self.awaited.iter().map(String::as_str)

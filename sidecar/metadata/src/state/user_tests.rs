@@ -74,6 +74,21 @@ fn right_on_one_stream_is_refused_as_in_earlier_releases_until_its_layout_is_in_
 }
 
 #[test]
+fn recovery_from_metadata_with_paused_users_awaits_every_node_again() {
+    let mut view = cluster();
+    change(&mut view, create("deleted", "*")).unwrap();
+    let stale = table(&view);
+    let mut view = recovered(&view);
+    offer_all(&mut view, "a", &stale);
+    offer_all(&mut view, "b", &stale);
+
+    let mut view = recovered(&view);
+    offer_all(&mut view, "c", &stale);
+
+    assert_eq!(view.paused_users().unwrap().awaited().collect::<Vec<_>>(), ["a", "b"]);
+}
+
+#[test]
 fn users_stay_paused_while_a_node_is_missing_until_they_are_confirmed() {
     let mut view = cluster();
     for name in ["deleted", "doubtful", "kept"] {

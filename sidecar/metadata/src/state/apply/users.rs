@@ -67,13 +67,16 @@ impl View {
     /// Pauses the users of the current lineage, which is about to end. Without users, a recovery
     /// has no access to give back.
     pub(super) fn pause_users(&mut self) {
-        if self.paused_users.is_some() || self.users().iter().next().is_none() {
+        if self.paused_users.is_none() && self.users().iter().next().is_none() {
             return;
         }
         self.begin_defaults();
         let is_member = |node: &&Node| !matches!(node.duty, Duty::Retired | Duty::Waiting);
         let awaited = self.nodes().filter(is_member).map(|node| node.name.clone()).collect();
-        self.paused_users = Some(PausedUsers::new(self.lineage, awaited));
+        // If the metadata was saved during a pause, the nodes that had answered may have newer
+        // tables by now. So all are awaited again, and the table keeps its old lineage.
+        let lineage = self.paused_users.as_ref().map_or(self.lineage, PausedUsers::lineage);
+        self.paused_users = Some(PausedUsers::new(lineage, awaited));
     }
 
     pub(super) fn take_user_offer(&mut self, node: &str, offer: &UserOffer) -> Done {
