@@ -102,6 +102,18 @@ fn stream_gains_a_replica_for_each_host_up_to_its_target() {
 }
 
 #[test]
+fn policy_that_was_named_before_the_layout_stays() {
+    let mut cluster = Cluster::before_layout();
+    cluster.start(2, "b");
+    cluster.start(3, "c");
+    cluster.configure(cluster.change(Some(3), Some(Policy::ServeSettled)), &[]);
+
+    cluster.safeguard(SafeguardChange::BeginDefaults);
+
+    assert_eq!(cluster.shape("s"), (3, 2, Policy::ServeSettled));
+}
+
+#[test]
 fn no_rule_or_setting_applies_before_the_layout() {
     let mut cluster = Cluster::before_layout();
     let key = StreamDefaults::REPLICAS.to_owned();

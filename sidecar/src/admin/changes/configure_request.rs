@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use palisade_sidecar_metadata::state::{
-    Command, CompactionConfig, Configuration, OperationId, Refusal, ReplicationChange,
-    StreamChange, View,
+    Command, CompactionConfig, Configuration, OperationId, REPLICAS_TARGET_LABEL, Refusal,
+    ReplicationChange, StreamChange, View,
 };
 use serde::{Deserialize, Serialize};
 
@@ -62,8 +62,12 @@ impl ConfigureRequest {
         }
     }
 
-    /// Fills in what a creation leaves to the cluster.
+    /// Fills in what a creation leaves to the cluster, and makes a named count final.
     pub(crate) fn fill_in(&mut self, view: &View) {
+        if self.replicas.is_some() && matches!(self.change, AdminChange::AlterStream { .. }) {
+            // Until layout 11 is in force, the voters would leave this label beside a named count.
+            self.labels.entry(REPLICAS_TARGET_LABEL.to_owned()).or_insert(None);
+        }
         if let AdminChange::CreateStream(stream) = &mut self.change {
             let is_compacted = self.compaction.is_some()
                 || self.labels.keys().any(|key| CompactionConfig::is_label(key));

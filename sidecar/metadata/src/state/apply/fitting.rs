@@ -28,6 +28,15 @@ impl View {
         self.begin_versions();
         if !self.has_defaults() {
             self.log_layout = Some(DEFAULTS_LAYOUT);
+            // Before this layout, a stream kept its label when an operator named a policy.
+            let is_named = |stream: &&Stream| {
+                stream.policy != Policy::default_for(stream.replicas, stream.ack_quorum)
+                    && !self.is_restoring(stream.uuid)
+            };
+            let named: Vec<_> = self.streams().filter(is_named).map(|stream| stream.uuid).collect();
+            for uuid in named {
+                self.stop_fitting(uuid, AUTOMATIC_POLICY_LABEL);
+            }
             // Nobody has chosen the count of coordinators that began on fewer than three hosts.
             if let Some(stream) = self.stream_by_name(TRANSACTIONS_STREAM)
                 && stream.stores_transactions()
