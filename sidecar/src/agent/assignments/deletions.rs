@@ -115,13 +115,15 @@ impl Deletions {
     pub(crate) fn begin_session(&self, lineage: u64) -> bool {
         let mut state = lock(&self.state);
         let before = std::mem::replace(&mut state.list.lineage, lineage);
-        if before == lineage || state.deleted.is_empty() {
+        if before == lineage {
             return false;
         }
+        // Even an empty list is stored, or a restart would take this lineage for a recovery.
+        let had_any = !state.deleted.is_empty();
         let list = List { lineage, streams: VecDeque::new() };
         *state = State { list, has_unstored_change: true, ..State::default() };
         self.changed.notify_one();
-        true
+        had_any
     }
 
     pub(crate) fn is_deleted(&self, stream: u128) -> bool {
@@ -196,6 +198,19 @@ mod tests {
 
         assert!(restarted.begin_session(4));
         assert!(!restart(&restarted, directory.path()).await.is_deleted(7));
+    }
+
+    #[tokio::test]
+    async fn deletion_between_a_restart_and_its_first_session_is_kept() {
+        let directory = tempfile::tempdir().unwrap();
+        let deletions = Deletions::default();
+        deletions.begin_session(3);
+        let restarted = restart(&deletions, directory.path()).await;
+
+        restarted.order([7]);
+
+        assert!(!restarted.begin_session(3));
+        assert!(restarted.is_deleted(7));
     }
 
     #[test]

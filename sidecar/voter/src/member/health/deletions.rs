@@ -81,7 +81,12 @@ impl MetadataRole {
         let until = began + within;
         let deletion = match self.logged_deletion(operation) {
             Some(logged) => Deletion::clone(&logged.deletion),
-            None => Deletion::with_unknown_sets(index, &self.view()),
+            None => {
+                // A repeated operation has a later index than its first attempt, which deleted.
+                let view = self.view();
+                let deleted_at = view.operation(operation).map_or(index, |first| first.index);
+                Deletion::with_unknown_sets(deleted_at, &view)
+            }
         };
         let board = &self.voter.health_reports;
         let deletion = board.deletions.add(deletion);
