@@ -109,6 +109,10 @@ fn crash_at(
         for (round, tag) in (0..ROUNDS).zip(1..) {
             let step = |at: usize| run(&logs[at], WORKLOAD[at][round], tag, &expected[at]);
             join_all((0..logs.len()).map(step)).await;
+            if round == 0 {
+                // These records have asked for a journal, which is created in the background.
+                runtime.sleep(Duration::from_millis(100)).await;
+            }
         }
         store.begin_closing();
         join_all(logs.iter().map(|log| log.close())).await;
