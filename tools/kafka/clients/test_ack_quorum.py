@@ -92,7 +92,9 @@ def test_both_members_of_a_pair_acknowledge_by_default(cluster: Cluster, name: s
     assert reported(cluster.bootstrap, name) == "2"
 
 
-def test_one_lost_broker_stops_no_lenient_pair_and_no_new_topic(cluster: Cluster, name: str) -> None:
+def test_one_lost_broker_stops_no_lenient_pair_and_no_new_topic(
+    cluster: Cluster, name: str
+) -> None:
     bootstrap = cluster.bootstrap
     confluent.create_topic(bootstrap, name, replication_factor=2, config={KEY: "1"})
     confluent.produce(bootstrap, name, RECORDS[:5])
