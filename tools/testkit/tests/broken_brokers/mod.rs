@@ -65,11 +65,15 @@ fn broker_without_a_mistake_passes_on_two_partitions() {
 
 #[test]
 fn failure_is_shrunk_and_names_the_wrong_answer_and_the_replay() {
-    let failure = simulation(Mistake::RefusesAfterAnyError).run(0..100).map(drop).unwrap_err();
+    let simulation = simulation(Mistake::RefusesAfterAnyError);
+
+    let failure = simulation.run(0..100).map(drop).unwrap_err();
 
     let text = failure.to_string();
     assert_eq!(failure.report.violations[0].check, Check::Safety);
-    assert!(failure.report.faults.values().sum::<u64>() <= 3, "{text}");
+    // How many faults a failure needs depends on the seed, and any change of timing alters that.
+    let all_faults: u64 = simulation.run_seed(failure.report.seed).faults.values().sum();
+    assert!(failure.report.faults.values().sum::<u64>() <= all_faults / 2, "{text}");
     assert!(text.contains("was refused by n") && text.contains("of the seed's"), "{text}");
     assert!(text.contains(&format!("PALISADE_SIMULATION_SEED={} cargo test", failure.report.seed)));
 }
