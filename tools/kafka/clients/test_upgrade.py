@@ -72,7 +72,7 @@ def test_clients_lose_nothing_in_a_rolling_upgrade(tmp_path: Path) -> None:
         for stream in "plain", "atomic":
             numbers = [int(line) for line in released.run(f"consume {stream}").split()]
             assert find_violations(rounds, numbers) == [], stream
-        jobs = released.run(f"queue work jobs --max {len(rounds)} -- cat")
+        jobs = released.run(f"queue work jobs --max {len(rounds)} -- xargs")
         assert sorted(int(job) for job in jobs.split()) == rounds
 
         acknowledged = [list(range(len(counter.records))), list(producer.acknowledged["t", 1])]
