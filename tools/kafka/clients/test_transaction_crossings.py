@@ -133,7 +133,7 @@ def test_transaction_reaches_an_added_partition(broker: Cluster, topic: str) -> 
 
 
 @pytest.mark.parametrize("commits", [False, True])
-def test_records_are_deleted_from_an_open_transaction(
+def test_records_are_deleted_only_after_their_transaction_has_ended(
     commits: bool, broker: Cluster, topic: str
 ) -> None:
     producer, admin = (
@@ -142,10 +142,13 @@ def test_records_are_deleted_from_an_open_transaction(
     )
     confluent.produce(broker.bootstrap, topic, records("plain"))
 
-    confluent.result(admin.delete_records([TopicPartition(topic, 0, 1)]))
+    with pytest.raises(KafkaException, match="POLICY_VIOLATION"):
+        confluent.result(admin.delete_records([TopicPartition(topic, 0, 1)]))
 
     expect(broker, topic)
     (producer.commit_transaction if commits else producer.abort_transaction)(DEADLINE_S)
+    expect(broker, topic, *["deleted", "kept"] * commits, "plain")
+    confluent.result(admin.delete_records([TopicPartition(topic, 0, 1)]))
     expect(broker, topic, *["kept"] * commits, "plain")
 
 
