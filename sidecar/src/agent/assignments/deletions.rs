@@ -118,8 +118,16 @@ impl Deletions {
         if before == lineage {
             return false;
         }
-        // Even an empty list is stored, or a restart would take this lineage for a recovery.
         let had_any = !state.deleted.is_empty();
+        // A list without a lineage has only the deletions that arrived before this session.
+        if before == 0 {
+            if had_any {
+                state.has_unstored_change = true;
+                self.changed.notify_one();
+            }
+            return false;
+        }
+        // Even an empty list is stored, or a restart would take this lineage for a recovery.
         let list = List { lineage, streams: VecDeque::new() };
         *state = State { list, has_unstored_change: true, ..State::default() };
         self.changed.notify_one();
