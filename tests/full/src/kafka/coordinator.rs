@@ -11,7 +11,8 @@ use palisade_testkit::Error;
 use super::TOPIC;
 use super::connection::{Connection, check};
 
-pub(super) const GROUP: &str = "readers";
+/// The native workload needs another group, because it cannot join one that has Kafka members.
+pub(super) const GROUP: &str = "kafka-readers";
 /// Both group protocols can commit in this version.
 const COMMIT_VERSION: i16 = 9;
 /// This version can wait for the offsets of open transactions.
