@@ -79,7 +79,7 @@ pub enum AdminChange {
         #[serde(default)]
         expected_version: Option<u64>,
     },
-    /// Changes one cluster setting; see [`SETTINGS`](crate::state::SETTINGS).
+    /// Changes one cluster setting. `palisade config get` lists them.
     SetConfig {
         /// The setting's key.
         key: String,
