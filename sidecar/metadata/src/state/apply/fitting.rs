@@ -69,7 +69,7 @@ impl View {
         }
     }
 
-    /// Alters a stream for an operator. A named policy replaces an automatic one for good.
+    /// Alters a stream for an operator. A named policy permanently replaces an automatic one.
     pub(super) fn alter_for_operator(&mut self, alter: &AlterStream) -> Result<Done, Refusal> {
         let stream = self.stream(alter.stream).filter(|stream| self.has_automatic_policy(stream));
         let automatic = stream
