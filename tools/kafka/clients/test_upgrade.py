@@ -2,6 +2,7 @@
 
 import os
 from contextlib import ExitStack, closing
+from functools import partial
 from pathlib import Path
 from signal import SIGTERM
 
@@ -19,12 +20,15 @@ from waiting import wait_until
 @pytest.mark.timeout(600)
 def test_clients_lose_nothing_in_a_rolling_upgrade(tmp_path: Path) -> None:
     def wait_for_progress() -> None:
-        wanted = {(0, str(len(counter.records) + 50)), (1, str(producer.rounds + 50))}
-        wait_until(
-            "every client goes on",
-            lambda: all(wanted <= {(r.partition, r.value) for r in m.records} for m in members),
-            90,
-        )
+        counted = len(counter.records) + 50
+        wait_until("the Java producer goes on", lambda: len(counter.records) > counted, 90)
+        wanted = {(0, str(counted)), (1, str(producer.rounds))}
+
+        def has_read(member: Member) -> bool:
+            return wanted <= {(record.partition, record.value) for record in member.records}
+
+        for member in members:
+            wait_until(f"{member.group} has read {wanted}", partial(has_read, member), 90)
         rounds = released.rounds + 2
 
         def has_gone_on() -> bool:
@@ -46,6 +50,7 @@ def test_clients_lose_nothing_in_a_rolling_upgrade(tmp_path: Path) -> None:
 
     earlier = Path(os.environ["PALISADE_EARLIER_BIN"])
     with closing(Cluster(tmp_path, earlier)) as cluster, ExitStack() as clients:
+        clients.callback(cluster.print_logs)
         cluster.start_three_brokers()
         released = clients.enter_context(ReleasedClient(earlier, cluster))
         confluent.create_topic(cluster.bootstrap, "t", 2, replication_factor=3)

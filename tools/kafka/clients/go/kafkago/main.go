@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/segmentio/kafka-go"
 
@@ -54,6 +55,9 @@ func noteAssignment(format string, arguments ...any) {
 func consume(running context.Context, brokers []string, topic, group, _ string) {
 	config := kafka.ReaderConfig{
 		Brokers: brokers, Topic: topic, GroupID: group, Logger: kafka.LoggerFunc(noteAssignment),
+		// By default, this reader waits for a commit after each record. On a busy machine, it then
+		// falls ever further behind a producer of 100 records a second.
+		CommitInterval: 100 * time.Millisecond,
 	}
 	if driver.ReadsCommitted() {
 		config.IsolationLevel = kafka.ReadCommitted
