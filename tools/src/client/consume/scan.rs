@@ -25,9 +25,15 @@ const FOLLOW_WAIT: Duration = Duration::from_secs(5);
 /// How often to poll a partition that has not reached the start offset yet.
 const SHORT_PAUSE: Duration = Duration::from_millis(500);
 
-/// The most partitions that are read at once, unless the scans never end. A node reads the backlog
-/// of all of them in one pass over its disk.
-const SCANS_MAX: usize = 4096;
+/// The most partitions that start to read together. Unless the scans never end, the next wave waits
+/// until most of them are done.
+const WAVE_MAX: usize = 8192;
+
+/// The most partitions that are being opened at once.
+const OPENS_MAX: usize = 4096;
+
+/// A wave starts without the partitions that are still being opened after a silence this long.
+const STRAGGLER_WAIT: Duration = Duration::from_millis(100);
 
 /// What the scans of all partitions share.
 pub(super) struct Scans {
@@ -48,19 +54,41 @@ pub(super) struct Scans {
 impl Scans {
     /// Reads each partition from its start.
     pub(super) async fn run(self: Arc<Scans>, starts: Vec<(u32, Start)>) {
+        if let Err(error) = self.run_in_waves(starts).await {
+            self.report(Event::Failed(error));
+        }
+    }
+
+    /// Opens the partitions of a wave, and then starts to read them together. A node reads such a
+    /// wave in one pass over its disk, but needs a read for each partition that comes alone.
+    async fn run_in_waves(self: &Arc<Scans>, starts: Vec<(u32, Start)>) -> anyhow::Result<()> {
         let mut waiting = starts.into_iter();
-        let mut running = JoinSet::new();
+        let mut opening = JoinSet::new();
+        let mut wave = Vec::new();
+        let mut reading = JoinSet::<Result<(), ClientError>>::new();
         loop {
-            while (self.is_followed || running.len() < SCANS_MAX)
+            while opening.len() < OPENS_MAX.min(WAVE_MAX - wave.len())
                 && let Some((partition, from)) = waiting.next()
             {
-                running.spawn(Scan { scans: self.clone(), partition, from }.read_to_end());
+                opening.spawn(Scan { scans: self.clone(), partition, from }.open());
             }
-            match running.join_next().await {
-                None => return,
-                Some(Ok(Ok(()))) => {}
-                Some(Ok(Err(error))) => return self.report(Event::Failed(classify(error))),
-                Some(Err(panicked)) => return self.report(Event::Failed(panicked.into())),
+            let has_room = self.is_followed || reading.len() <= WAVE_MAX / 4;
+            let is_complete = opening.is_empty();
+            let gathered = async {
+                if !is_complete {
+                    sleep(STRAGGLER_WAIT).await;
+                }
+            };
+            tokio::select! {
+                biased;
+                Some(opened) = opening.join_next() => wave.extend(opened?.map_err(classify)?),
+                Some(ended) = reading.join_next() => ended?.map_err(classify)?,
+                () = gathered, if has_room && !wave.is_empty() => {
+                    for (scan, reader) in wave.drain(..) {
+                        reading.spawn(Scan::read_to_end(scan, reader));
+                    }
+                }
+                else => return Ok(()),
             }
         }
     }
@@ -91,7 +119,20 @@ struct Scan {
 }
 
 impl Scan {
-    async fn open(&self) -> Result<PartitionReader, ClientError> {
+    /// Returns the scan with its reader, unless there is nothing to read.
+    async fn open(self) -> Result<Option<(Scan, PartitionReader)>, ClientError> {
+        let reader = loop {
+            match self.try_open().await {
+                Err(error) if self.scans.outlasts(&error) => sleep(UNREACHABLE_PAUSE).await,
+                opened => break opened?,
+            }
+        };
+        self.scans.note_progress();
+        let has_work = self.scans.is_followed || reader.position() < reader.watermarks().committed;
+        Ok(has_work.then_some((self, reader)))
+    }
+
+    async fn try_open(&self) -> Result<PartitionReader, ClientError> {
         let Scans { client, stream, shared, positions, is_followed, .. } = &*self.scans;
         let partition = self.partition;
         let mut reader = PartitionReader::open(client.clone(), stream, partition).await?;
@@ -130,17 +171,10 @@ impl Scan {
         Ok(())
     }
 
-    async fn read_to_end(self) -> Result<(), ClientError> {
+    async fn read_to_end(self, mut reader: PartitionReader) -> Result<(), ClientError> {
         let scans = &*self.scans;
         let stream = &scans.stream;
         let partition = self.partition;
-        let mut reader = loop {
-            match self.open().await {
-                Err(error) if scans.outlasts(&error) => sleep(UNREACHABLE_PAUSE).await,
-                opened => break opened?,
-            }
-        };
-        scans.note_progress();
         let end = if scans.is_followed { u64::MAX } else { reader.watermarks().committed };
         let wait = if scans.is_followed { FOLLOW_WAIT } else { Duration::ZERO };
         // An offset that a node has reported exists, even if a new owner denies it before it is
