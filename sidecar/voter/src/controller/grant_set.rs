@@ -23,46 +23,41 @@ impl GrantSet {
         self.pushed
     }
 
-    /// Returns the number of grants.
-    #[must_use]
-    pub fn len(&self) -> usize {
-        self.held.len()
+    /// Returns the grants in the order of their partitions.
+    pub fn held(&self) -> impl Iterator<Item = &GrantFrame> {
+        self.held.values()
     }
 
-    /// Returns whether there are no grants.
+    /// Returns the pushes that bring the node to the point `at`. Each of `changes` is a partition's
+    /// grant at that point, or `None` if the node has none. All other grants stay.
+    ///
+    /// # Panics
+    ///
+    /// If the node is already at or past that point.
     #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.held.is_empty()
-    }
-
-    /// Returns the pushes that bring the node to the point `at`, where it holds exactly `grants`.
-    /// Returns none if the node is already at or past that point.
-    #[must_use]
-    pub fn bring_to(&mut self, at: MetadataPoint, grants: Vec<GrantFrame>) -> Vec<Push> {
-        if self.pushed.is_some_and(|pushed| at <= pushed) {
-            return Vec::new();
+    pub fn change(
+        &mut self,
+        at: MetadataPoint,
+        changes: impl IntoIterator<Item = (PartitionKey, Option<GrantFrame>)>,
+    ) -> Vec<Push> {
+        let before = self.pushed.replace(at);
+        assert!(before < Some(at));
+        let mut granted = Vec::new();
+        let mut revoked = Vec::new();
+        for (partition, grant) in changes {
+            match grant {
+                Some(grant) if self.held.get(&partition) == Some(&grant) => {}
+                Some(grant) => {
+                    self.held.insert(partition, grant.clone());
+                    granted.push(grant);
+                }
+                None => {
+                    let epoch = self.held.remove(&partition).map(|grant| grant.epoch);
+                    revoked.extend(epoch.map(|epoch| Revocation { partition, epoch }));
+                }
+            }
         }
-        let grants: BTreeMap<_, _> =
-            grants.into_iter().map(|grant| (grant.partition, grant)).collect();
-        let pushes = match self.pushed {
-            None => full(at, &grants),
-            Some(_) => delta(at, &self.held, &grants),
-        };
-        self.held = grants;
-        self.pushed = Some(at);
-        pushes
-    }
-
-    /// Returns the push that advances the node to the point `at` with its grants unchanged.
-    #[must_use]
-    pub fn advance(&mut self, at: MetadataPoint) -> Option<Push> {
-        let pushed = self.pushed?;
-        if at <= pushed {
-            return None;
-        }
-        self.pushed = Some(at);
-        let change = GrantChange::Delta { granted: Vec::new(), revoked: Vec::new() };
-        Some(Push { at, change, more: false })
+        if before.is_some() { delta(at, granted, &revoked) } else { full(at, granted) }
     }
 }
 
@@ -108,29 +103,14 @@ pub(crate) fn split_chunks<T>(
     parts
 }
 
-fn full(at: MetadataPoint, grants: &BTreeMap<PartitionKey, GrantFrame>) -> Vec<Push> {
-    let all: Vec<GrantFrame> = grants.values().cloned().collect();
+fn full(at: MetadataPoint, all: Vec<GrantFrame>) -> Vec<Push> {
     if all.is_empty() {
         return vec![Push { at, change: GrantChange::Full(all), more: false }];
     }
     numbered(at, chunk_grants(all).into_iter().map(GrantChange::Full).collect())
 }
 
-fn delta(
-    at: MetadataPoint,
-    before: &BTreeMap<PartitionKey, GrantFrame>,
-    after: &BTreeMap<PartitionKey, GrantFrame>,
-) -> Vec<Push> {
-    let granted: Vec<GrantFrame> = after
-        .values()
-        .filter(|grant| before.get(&grant.partition) != Some(*grant))
-        .cloned()
-        .collect();
-    let revoked: Vec<Revocation> = before
-        .values()
-        .filter(|grant| !after.contains_key(&grant.partition))
-        .map(|grant| Revocation { partition: grant.partition, epoch: grant.epoch })
-        .collect();
+fn delta(at: MetadataPoint, granted: Vec<GrantFrame>, revoked: &[Revocation]) -> Vec<Push> {
     let mut parts = Vec::new();
     for part in revoked.chunks(GRANTS_PER_PUSH_MAX) {
         parts.push(GrantChange::Delta { granted: Vec::new(), revoked: part.to_vec() });
@@ -177,11 +157,15 @@ mod tests {
         }
     }
 
+    fn granted(index: u32, epoch: u64) -> (PartitionKey, Option<GrantFrame>) {
+        (PartitionKey { stream: 1, index }, Some(grant(index, epoch)))
+    }
+
     #[test]
     fn a_session_starts_with_the_full_set_even_if_it_is_empty() {
         let mut set = GrantSet::default();
 
-        let pushes = set.bring_to(at(5), vec![]);
+        let pushes = set.change(at(5), []);
 
         assert_eq!(pushes.len(), 1);
         assert_eq!(pushes[0].change, GrantChange::Full(vec![]));
@@ -191,9 +175,10 @@ mod tests {
     #[test]
     fn later_pushes_carry_only_what_changed() {
         let mut set = GrantSet::default();
-        let _ = set.bring_to(at(5), vec![grant(0, 1), grant(1, 1), grant(2, 1)]);
+        let _ = set.change(at(5), [0, 1, 2, 4].map(|index| granted(index, 1)));
+        let lost = (grant(2, 1).partition, None);
 
-        let pushes = set.bring_to(at(6), vec![grant(0, 1), grant(1, 2), grant(3, 1)]);
+        let pushes = set.change(at(6), [granted(0, 1), granted(1, 2), lost, granted(3, 1)]);
 
         let revoked = Revocation { partition: grant(2, 1).partition, epoch: 1 };
         assert_eq!(pushes.len(), 2);
@@ -206,18 +191,16 @@ mod tests {
             GrantChange::Delta { granted: vec![grant(1, 2), grant(3, 1)], revoked: vec![] }
         );
         assert!(pushes[0].more && !pushes[1].more);
+        assert!(set.held().eq(&[grant(0, 1), grant(1, 2), grant(3, 1), grant(4, 1)]));
     }
 
     #[test]
+    #[should_panic(expected = "before < Some(at)")]
     fn an_older_state_is_never_pushed() {
         let mut set = GrantSet::default();
-        let _ = set.bring_to(at(5), vec![grant(0, 1)]);
+        let _ = set.change(at(5), [granted(0, 1)]);
 
-        assert!(set.bring_to(at(5), vec![]).is_empty());
-        assert!(set.bring_to(at(4), vec![]).is_empty());
-        assert!(set.advance(at(5)).is_none());
-        assert_eq!(set.advance(at(6)).unwrap().at, at(6));
-        assert_eq!(set.len(), 1);
+        let _ = set.change(at(5), []);
     }
 
     #[test]
@@ -225,7 +208,7 @@ mod tests {
         let mut set = GrantSet::default();
         let many = u32::try_from(GRANTS_PER_PUSH_MAX).unwrap() + 1;
 
-        let pushes = set.bring_to(at(5), (0..many).map(|index| grant(index, 1)).collect());
+        let pushes = set.change(at(5), (0..many).map(|index| granted(index, 1)));
 
         assert_eq!(pushes.len(), 2);
         assert!(pushes[0].more && !pushes[1].more);

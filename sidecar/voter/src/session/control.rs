@@ -16,7 +16,7 @@ use palisade_sidecar_metadata::wire::frame::{MESSAGE_BYTES_MAX, RENEWAL_BYTES_MA
 use palisade_sidecar_metadata::wire::hello::Hello;
 use palisade_sidecar_metadata::wire::session::{
     FromNode, FromVoter, GrantReport, GrantReportOutcome, MetadataPoint, NotLeading, Peer,
-    PromiseOutcome, PromiseReport, Push,
+    PromiseOutcome, PromiseReport,
 };
 use palisade_sidecar_metadata::wire::version::VERSION_16;
 use palisade_sidecar_metadata::wire::version::Versioned::{V9, V10};
@@ -25,12 +25,13 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, watch};
 
 use super::compactions::SentCompactions;
-use super::convert::{frame_of, id_of, reported_terms_of};
+use super::convert::{id_of, point_of, reported_terms_of};
 use super::registration;
 use super::registration::Applicant;
+use super::sent_grants::SentGrants;
 use super::server::SessionContext;
 use super::stream_lists::SentStreamLists;
-use crate::controller::{EpochEvent, GrantSet, Promise, Reading, Run, chunk_grants};
+use crate::controller::{EpochEvent, Promise, Reading, Run, chunk_grants};
 
 /// The number of messages from the node that may wait to be handled.
 const MESSAGES_MAX: usize = 64;
@@ -282,8 +283,7 @@ async fn push<W: AsyncWrite + Unpin>(
     }
     let mut peers_index = 0;
     let mut leading = context.leading.subscribe();
-    let mut grants = GrantSet::default();
-    let mut grants_index = None;
+    let mut grants = SentGrants::default();
     let mut compactions = SentCompactions::default();
     // Lists and ranges came with the same version.
     let encode = if lists.is_some() { VoterMessage::with_ranges } else { V9 };
@@ -301,7 +301,7 @@ async fn push<W: AsyncWrite + Unpin>(
         for message in messages {
             VoterMessage::V10(message).send(&mut writer).await?;
         }
-        for push in next_pushes(&view, run, &mut grants, &mut grants_index) {
+        for push in grants.bring_to(&view, run) {
             encode(FromVoter::Push(push)).send(&mut writer).await?;
             context.counters.pushes.fetch_add(1, Ordering::Relaxed);
         }
@@ -343,27 +343,4 @@ fn next_peers(view: &View, run: Run, peers_index: &mut u64) -> Option<Vec<Peer>>
     let peers: Vec<_> = changed.map(peer).collect();
     *peers_index = view.nodes_index();
     Some(peers).filter(|peers| !peers.is_empty())
-}
-
-fn next_pushes(
-    view: &View,
-    run: Run,
-    grants: &mut GrantSet,
-    grants_index: &mut Option<u64>,
-) -> Vec<Push> {
-    let at = point_of(view);
-    let node = view.node(NodeId(run.node));
-    let changed = node.map(|node| node.grants_index);
-    if grants.pushed().is_some() && *grants_index == changed {
-        return grants.advance(at).into_iter().collect();
-    }
-    *grants_index = changed;
-    let held = view.grants_for(NodeId(run.node)).into_iter();
-    // An epoch belongs to one incarnation (`PROTOCOL.md` 3), so skip the grants of any other.
-    let held = held.filter(|grant| grant.incarnation == run.incarnation).map(frame_of);
-    grants.bring_to(at, held.collect())
-}
-
-fn point_of(view: &View) -> MetadataPoint {
-    MetadataPoint { lineage: view.lineage, index: view.index }
 }

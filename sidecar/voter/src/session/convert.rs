@@ -5,7 +5,8 @@ use palisade_sidecar_metadata::state::{
     StreamSettings, View,
 };
 use palisade_sidecar_metadata::wire::session::{
-    GrantFrame, LogPlace, PartitionKey, Policy, Replica, Retention, SealSet, TermReport,
+    GrantFrame, LogPlace, MetadataPoint, PartitionKey, Policy, Replica, Retention, SealSet,
+    TermReport,
 };
 
 use crate::controller::{ReportedTerm, ReportedTerms};
@@ -73,6 +74,10 @@ pub(super) fn reported_terms_of(report: TermReport) -> ReportedTerms {
             loss_generation: told.loss_generation,
         }),
     }
+}
+
+pub(super) fn point_of(view: &View) -> MetadataPoint {
+    MetadataPoint { lineage: view.lineage, index: view.index }
 }
 
 /// Converts a partition's id to its key on the wire.

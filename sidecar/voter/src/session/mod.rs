@@ -14,6 +14,7 @@ mod lease;
 mod lookup;
 mod registration;
 mod routes;
+mod sent_grants;
 mod server;
 mod stamps;
 mod stream_lists;
