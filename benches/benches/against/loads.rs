@@ -19,8 +19,8 @@ pub(crate) struct Load {
 enum Work {
     /// `palisade bench` with these arguments, and the JSON pointer of each figure in its report.
     Bench(&'static str, &'static [&'static str]),
-    /// A function of the program and a directory, which returns one figure.
-    Cluster(fn(&Path, &Path) -> anyhow::Result<f64>),
+    /// A function of the program and a directory, which returns the figures.
+    Cluster(fn(&Path, &Path) -> anyhow::Result<Vec<f64>>),
 }
 
 /// A kind of figure.
@@ -73,6 +73,11 @@ pub(crate) const LOADS: &[Load] = &[
         work: Work::Cluster(cluster::failover_ms),
     },
     Load {
+        name: "a cluster of 10,000 partitions",
+        measures: &[Measure::time("% of a core while idle"), Measure::time("ms of a failover")],
+        work: Work::Cluster(cluster::wide_idle_and_failover),
+    },
+    Load {
         name: "metadata",
         measures: &[Measure::rate("changes/s")],
         work: Work::Cluster(cluster::changes_per_s),
@@ -92,7 +97,7 @@ impl Load {
                 };
                 pointers.iter().map(figure).collect::<anyhow::Result<_>>()?
             }
-            Work::Cluster(measure) => vec![measure(program, scratch.path())?],
+            Work::Cluster(measure) => measure(program, scratch.path())?,
         };
         ensure!(figures.iter().all(|it| *it > 0.0), "the load made no progress: {figures:?}");
         Ok(figures)

@@ -60,6 +60,15 @@ impl Process {
         Ok(value.trim().parse::<u64>()? << 10)
     }
 
+    /// Returns `utime` plus `stime` of proc_pid_stat(5), which count in ticks of usually 10 ms.
+    pub fn cpu_time(&self) -> anyhow::Result<Duration> {
+        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.child()?.id()))?;
+        let (_, fields) = stat.rsplit_once(") ").context("a process has no name")?;
+        let times = fields.split(' ').skip(11).take(2).map(str::parse::<u64>);
+        let ticks = times.sum::<Result<u64, _>>()?;
+        Ok(Duration::from_millis(ticks * 1000 / rustix::param::clock_ticks_per_second()))
+    }
+
     pub fn open_files(&self) -> anyhow::Result<usize> {
         Ok(std::fs::read_dir(format!("/proc/{}/fd", self.child()?.id()))?.count())
     }
