@@ -4,6 +4,7 @@ mod backups;
 mod certificate_files;
 mod certificates;
 mod clients;
+mod deleted_users;
 mod members;
 mod pki;
 mod recovered_users;

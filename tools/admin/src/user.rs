@@ -26,13 +26,15 @@ pub(crate) async fn run(command: &UserCommand, json: bool) -> anyhow::Result<Out
             }
             return show(&users, json, |users| table(users));
         }
-        UserCommand::Create { name, save_token: None, rights, change } => {
-            submit(UserChange::Create(User::new(name, rights_of(rights), None)), change).await
-        }
-        UserCommand::Create { name, save_token: Some(path), rights, change } => {
-            let token = generate(name)?;
-            let user = User::new(name, rights_of(rights), Some(token.verifier()));
-            submit_with_token(UserChange::Create(user), (&token, path), change).await
+        UserCommand::Create { name, save_token, reuse_name, rights, change } => {
+            let create = if *reuse_name { UserChange::Recreate } else { UserChange::Create };
+            if let Some(path) = save_token {
+                let token = generate(name)?;
+                let user = User::new(name, rights_of(rights), Some(token.verifier()));
+                submit_with_token(create(user), (&token, path), change).await
+            } else {
+                submit(create(User::new(name, rights_of(rights), None)), change).await
+            }
         }
         UserCommand::NewToken { name, save_token, change } => {
             let token = generate(name)?;

@@ -15,6 +15,10 @@ pub enum UserCommand {
         /// Give the user a token, and write it to this new file. The cluster stores only hashes.
         #[arg(long, value_name = "FILE")]
         save_token: Option<PathBuf>,
+        /// Accept the name of a deleted user. Any certificate of that user that has not expired
+        /// then identifies the new user.
+        #[arg(long)]
+        reuse_name: bool,
         #[command(flatten)]
         rights: RightsArgs,
         #[command(flatten)]

@@ -220,6 +220,8 @@ fn rights_on_topics_follow_the_names_and_prefixes() {
             (ErrorCode::LEADER_NOT_AVAILABLE, ())
         }
     });
+    reader.send(&p::MetadataRequest::default());
+    assert_eq!(reader.receive_frame(), None, "a deleted user learns no broker's address");
 }
 
 #[test]

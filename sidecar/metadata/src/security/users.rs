@@ -36,7 +36,7 @@ pub struct User {
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 #[non_exhaustive]
 pub enum UserChange {
-    /// Adds a user.
+    /// Adds a user. The name of a deleted user is refused.
     Create(User),
     /// Replaces a user's rights.
     SetRights {
@@ -62,6 +62,9 @@ pub enum UserChange {
         /// The users to delete first.
         without: Vec<String>,
     },
+    /// Adds a user, even under the name of a deleted one. The certificates of the deleted user then
+    /// identify the new user.
+    Recreate(User),
 }
 
 /// Why a change was refused.
@@ -104,6 +107,7 @@ impl UserChange {
     pub fn name(&self) -> &str {
         match self {
             UserChange::Create(User { name, .. })
+            | UserChange::Recreate(User { name, .. })
             | UserChange::SetRights { name, .. }
             | UserChange::SetToken { name, .. }
             | UserChange::Delete { name } => name,
@@ -113,9 +117,9 @@ impl UserChange {
 
     fn rights(&self) -> Option<&Rights> {
         match self {
-            UserChange::Create(User { rights, .. }) | UserChange::SetRights { rights, .. } => {
-                Some(rights)
-            }
+            UserChange::Create(User { rights, .. })
+            | UserChange::Recreate(User { rights, .. })
+            | UserChange::SetRights { rights, .. } => Some(rights),
             _ => None,
         }
     }
@@ -132,7 +136,8 @@ impl UserChange {
         let names_one_stream = self
             .rights()
             .is_some_and(|rights| rights.patterns().any(|text| pattern::is_name(text)));
-        if names_one_stream || matches!(self, UserChange::Confirm { .. }) {
+        if names_one_stream || matches!(self, UserChange::Confirm { .. } | UserChange::Recreate(_))
+        {
             DEFAULTS_LAYOUT
         } else {
             USERS_LAYOUT
@@ -142,12 +147,10 @@ impl UserChange {
     /// Describes the change for the audit log, without the hashes of a token.
     #[doc(hidden)]
     pub fn without_hashes(&self) -> Value {
+        let describe = |User { name, rights, verifier }: &User| json!({ "name": name, "rights": rights, "has_token": verifier.is_some() });
         match self {
-            UserChange::Create(User { name, rights, verifier }) => {
-                json!({
-                    "create": { "name": name, "rights": rights, "has_token": verifier.is_some() }
-                })
-            }
+            UserChange::Create(user) => json!({ "create": describe(user) }),
+            UserChange::Recreate(user) => json!({ "recreate": describe(user) }),
             UserChange::SetToken { name, .. } => json!({ "set_token": { "name": name } }),
             UserChange::SetRights { .. }
             | UserChange::Delete { .. }
@@ -184,11 +187,15 @@ impl Users {
         let name = change.name().to_owned();
         let user = match (change.clone(), self.get(change.name()).map(|it| User::clone(it))) {
             (UserChange::Confirm { without }, _) => return self.without(&without, index),
-            (UserChange::Create(_), Some(_)) => return Err(UserError::Exists { name }),
-            (UserChange::Create(_), None) if self.by_name.len() >= USERS_MAX => {
+            (UserChange::Create(_) | UserChange::Recreate(_), Some(_)) => {
+                return Err(UserError::Exists { name });
+            }
+            (UserChange::Create(_) | UserChange::Recreate(_), None)
+                if self.by_name.len() >= USERS_MAX =>
+            {
                 return Err(UserError::TooMany);
             }
-            (UserChange::Create(user), None) => Some(user),
+            (UserChange::Create(user) | UserChange::Recreate(user), None) => Some(user),
             (_, None) => return Err(UserError::NotFound { name }),
             (UserChange::SetRights { rights, .. }, Some(old)) => Some(User { rights, ..old }),
             (UserChange::SetToken { verifier, .. }, Some(old)) => {

@@ -18,6 +18,7 @@ mod copies;
 mod defaults;
 #[cfg(test)]
 mod defaults_tests;
+mod deleted_users;
 mod directories;
 mod directory_history;
 #[cfg(test)]

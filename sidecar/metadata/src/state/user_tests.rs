@@ -73,6 +73,26 @@ fn right_on_one_stream_is_refused_as_in_earlier_releases_until_its_layout_is_in_
     assert_eq!(View::decode(&view.encode()).unwrap().users(), view.users());
 }
 
+fn recreate(name: &str) -> UserChange {
+    UserChange::Recreate(User::new(name, Rights::default(), None))
+}
+
+#[test]
+fn name_of_a_deleted_user_is_reused_only_on_purpose_once_the_layout_is_in_force() {
+    let mut view = cluster();
+    let delete = || UserChange::Delete { name: "ada".into() };
+    for earlier in [create("ada", "*"), delete(), create("ada", "*"), confirm(&[]), delete()] {
+        change(&mut view, earlier).unwrap();
+    }
+    let mut view = View::decode(&view.encode()).unwrap();
+
+    let refused = change(&mut view, create("ada", "*"));
+
+    assert!(matches!(refused, Err(Refusal::BadUser { rule }) if rule.contains("--reuse-name")));
+    assert_eq!(change(&mut view, recreate("ada")), Ok(()));
+    assert!(matches!(change(&mut view, recreate("ada")), Err(Refusal::UserExists { .. })));
+}
+
 #[test]
 fn recovery_from_metadata_with_paused_users_awaits_every_node_again() {
     let mut view = cluster();
@@ -113,6 +133,9 @@ fn users_stay_paused_while_a_node_is_missing_until_they_are_confirmed() {
     change(&mut view, confirm(&["doubtful"])).unwrap();
     offer_all(&mut view, "c", &newest);
     assert_eq!(names(&view), ["kept"]);
+    for name in ["deleted", "doubtful"] {
+        assert!(matches!(change(&mut view, create(name, "*")), Err(Refusal::BadUser { .. })));
+    }
     assert!(UserTable::newer_than(newest.version(), &view).is_some());
 }
 
@@ -133,7 +156,7 @@ proptest! {
         let mut restored = recovered(&view);
         let mut history = vec![table(&view)];
         for name in toggled.iter().map(u8::to_string) {
-            if change(&mut view, create(&name, "s*")).is_err() {
+            if change(&mut view, recreate(&name)).is_err() {
                 change(&mut view, UserChange::Delete { name }).unwrap();
             }
             history.push(table(&view));

@@ -299,6 +299,7 @@ impl From<View> for view::View {
             safeguards: None,
             versions: None,
             paused_users: None,
+            deleted_users: Default::default(),
             derived: view::Derived::default(),
             spare_streams: super::spare_streams::SpareStreams::default(),
         }

@@ -15,6 +15,7 @@ use super::codec::{
     USERS_LAYOUT,
 };
 use super::copies::ReplicaFault;
+use super::deleted_users::DeletedUsers;
 use super::directories::Directories;
 use super::id::{Epoch, NodeId, OperationId, PartitionId, StorageId};
 use super::labels::{Labelled, Labels};
@@ -87,9 +88,12 @@ pub struct View {
     /// `None` before layout 10.
     #[serde(skip)]
     pub(super) versions: Option<NodeVersions>,
-    /// Stored last, in layout 11. `None` unless a recovery has paused the users.
+    /// Stored in layout 11. `None` unless a recovery has paused the users.
     #[serde(skip)]
     pub(super) paused_users: Option<super::PausedUsers>,
+    /// Stored last, in layout 11.
+    #[serde(skip)]
+    pub(super) deleted_users: DeletedUsers,
     #[serde(skip)]
     pub(super) derived: Derived,
     #[serde(skip)]
@@ -165,7 +169,8 @@ impl View {
                         let earlier = (self, tables, declarations, safeguards, versions);
                         match layout {
                             DEFAULTS_LAYOUT => {
-                                codec::encode_as(layout, &(earlier, &self.paused_users))
+                                let all = (earlier, &self.paused_users, &self.deleted_users);
+                                codec::encode_as(layout, &all)
                             }
                             _ => codec::encode_as(layout, &earlier),
                         }
@@ -224,9 +229,9 @@ impl View {
     pub fn decode(bytes: &[u8]) -> Result<View, DecodeError> {
         let mut view: View = match bytes.split_first() {
             Some((&layout @ (TRANSACTIONS_LAYOUT | DEFAULTS_LAYOUT), rest)) => {
-                let (earlier, paused_users) = match layout {
+                let (earlier, paused_users, deleted_users) = match layout {
                     DEFAULTS_LAYOUT => codec::take(rest)?,
-                    _ => (codec::take(rest)?, None),
+                    _ => (codec::take(rest)?, None, DeletedUsers::default()),
                 };
                 let (view, tables, declarations, safeguards, versions) = earlier;
                 let (directories, labels, queues, users) = tables;
@@ -239,6 +244,7 @@ impl View {
                     safeguards: Some(safeguards),
                     versions: Some(versions),
                     paused_users,
+                    deleted_users,
                     log_layout: (layout > TRANSACTIONS_LAYOUT).then_some(layout),
                     ..view
                 }

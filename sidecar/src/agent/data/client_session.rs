@@ -7,7 +7,7 @@ use std::rc::Rc;
 use palisade_engine::io::ByteStream;
 use palisade_engine::io::transport::{Connection, DetachedConnection};
 use palisade_sidecar_metadata::net::connection_limit::ConnectionSlot;
-use palisade_sidecar_metadata::security::Caller;
+use palisade_sidecar_metadata::security::{Action, Caller};
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::wire::data::head_as;
 use palisade_sidecar_metadata::wire::discovery::{ADVERTISED_NODES_MAX, ToClient};
@@ -90,7 +90,7 @@ impl<C: Connection> ClientSession<C> {
                 biased;
                 () = raised(&mut stopping) => {}
                 end = requests.receive(admitted, &watch_nodes, attached.is_none()) => return end,
-                never = send_node_lists(port, &responses, &watch_nodes) => match never {},
+                never = send_node_lists(port, caller, &responses, &watch_nodes) => match never {},
             }
             responses.wait_below(1).await;
             Ok(RequestsEnd::Closed)
@@ -105,9 +105,10 @@ impl<C: Connection> ClientSession<C> {
 }
 
 /// Once the client has `asked`, sends it the addresses of the other nodes, and again after each
-/// change.
+/// change, while it has the right to know them.
 async fn send_node_lists(
     port: &ShardPort,
+    caller: &Caller,
     responses: &Responses<'_>,
     asked: &Notify,
 ) -> Infallible {
@@ -122,7 +123,7 @@ async fn send_node_lists(
             let newest = peers.values().rev().take(ADVERTISED_NODES_MAX);
             newest.map(|peer| peer.address.clone()).collect()
         };
-        if addresses != sent {
+        if addresses != sent && caller.check(Action::FindNodes).is_ok() {
             sent.clone_from(&addresses);
             responses.push_frame(&encode_as(VERSION_10, &ToClient::Nodes(addresses)));
         }

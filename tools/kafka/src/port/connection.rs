@@ -15,7 +15,7 @@ use palisade_engine::ShardIndex;
 use palisade_engine::io::ByteStream;
 use palisade_engine::io::transport::{Connection, TransportError};
 use palisade_sidecar::net::ConnectionSlot;
-use palisade_sidecar::security::Caller;
+use palisade_sidecar::security::{AccessError, Action, Caller};
 use tokio::sync::{Mutex, Semaphore, SemaphorePermit, mpsc};
 
 use super::fetch::{FetchRequest, FetchResponse};
@@ -63,6 +63,8 @@ pub(super) enum Closed {
     Decode(#[from] DecodeError),
     #[error(transparent)]
     Login(#[from] LoginError),
+    #[error("its user has been deleted, or has got another token")]
+    Revoked,
     #[error("a request has {0} bytes; at most {REQUEST_BYTES_MAX} are allowed")]
     TooLarge(usize),
     #[error("version {version} of API {key} is not served")]
@@ -258,6 +260,9 @@ impl Session {
             Ok(Box::pin(async move { respond(api_versions::answer(&header), None) }))
         } else if header.is::<SaslHandshakeRequest>() || header.is::<SaslAuthenticateRequest>() {
             Err(LoginError::OutOfOrder.into())
+        } else if self.caller.check(Action::FindNodes) == Err(AccessError::BadCredentials) {
+            // Metadata and several other responses describe the cluster to every user.
+            Err(Closed::Revoked)
         } else if header.api.is_some() {
             let peer = Peer {
                 address: connection.peer().ip(),

@@ -25,7 +25,7 @@ impl View {
     pub(super) fn apply_user_command(&mut self, command: &UserCommand) -> Outcome {
         // Even a refused change is in the log, which only a voter with layout 6 can read.
         self.users.get_or_insert_default();
-        if let UserChange::Confirm { .. } = command.change {
+        if let UserChange::Confirm { .. } | UserChange::Recreate(_) = command.change {
             self.begin_defaults();
         }
         let encoded = codec::encode(&command.change);
@@ -53,6 +53,19 @@ impl View {
             RightsRules::PrefixesOnly
         };
         let users = self.users().changed(change, self.index, rules).map_err(refusal_of)?;
+        if let UserChange::Create(user) = change
+            && self.deleted_users.contains(&user.name)
+        {
+            let rule = format!(
+                "a user {:?} has been deleted, and its certificates would identify the new user; \
+                 choose another name, or pass --reuse-name if no such certificate is left",
+                user.name
+            );
+            return Err(Refusal::BadUser { rule });
+        }
+        if self.has_defaults() {
+            self.deleted_users.follow(&self.users(), &users);
+        }
         self.users = Some(Arc::new(users));
         self.paused_users = None;
         Ok(Done::Nothing)
@@ -80,12 +93,14 @@ impl View {
     }
 
     pub(super) fn take_user_offer(&mut self, node: &str, offer: &UserOffer) -> Done {
+        let before = self.users();
         if let (Some(paused), Some(users)) = (&mut self.paused_users, &mut self.users)
             && paused.take(Arc::make_mut(users), node, offer)
         {
             Arc::make_mut(users).set_version(self.index);
             self.paused_users = None;
         }
+        self.deleted_users.follow(&before, &self.users());
         Done::Nothing
     }
 }
