@@ -31,7 +31,8 @@ pub enum QueueCommand {
     /// Run a command for each record, and acknowledge the record if it exits with 0.
     ///
     /// The command reads the record from standard input. Its environment has PALISADE_QUEUE,
-    /// PALISADE_RECEIPT, PALISADE_DELIVERIES and, if the record has a key, PALISADE_KEY. The lock
+    /// PALISADE_RECEIPT, PALISADE_DELIVERIES and, if the record has a key, PALISADE_KEY. It lacks
+    /// PALISADE_TOKEN; to let the command use the worker's token, set PALISADE_TOKEN_FILE. The lock
     /// is extended while the command runs. Any other exit releases the record for a retry.
     ///
     /// While a partition is down, `work` serves the others. If its token is revoked, it waits up to

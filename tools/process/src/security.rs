@@ -11,8 +11,8 @@ use serde::Deserialize;
 
 use crate::outcome::UsageError;
 
-/// No flag takes a token, because other users can see a command line.
-const TOKEN_VARIABLE: &str = "PALISADE_TOKEN";
+/// The variable that holds a token. No flag takes one, because other users can see a command line.
+pub const TOKEN_VARIABLE: &str = "PALISADE_TOKEN";
 
 /// Far more than a token has.
 const TOKEN_FILE_BYTES_MAX: u64 = 4 << 10;

@@ -222,6 +222,24 @@ fn worker_reads_its_token_file_again() {
 }
 
 #[test]
+fn command_of_a_worker_does_not_get_its_token() {
+    let secured = Secured::formed(1, 1);
+    secured.add_user("app", "--consume jobs");
+    secured.done(MEMBER, "stream create jobs --kind queue", "");
+    secured.done(MEMBER, "produce jobs", "a\n");
+    let token = secured.token("app");
+    let mut worker = std::process::Command::new(env!("CARGO_BIN_EXE_palisade"));
+    worker.args("queue work jobs --max 1 -- /usr/bin/env".split(' ')).env_clear();
+    worker.env("PALISADE_NODES", secured.cluster.address("n1"));
+    worker.env("PALISADE_TLS_CA", secured.pki.path("ca.pem")).env("PALISADE_TOKEN", token.expose());
+
+    let (code, output) = output_of(&mut worker, "");
+
+    assert!(code == 0 && output.contains("PALISADE_NODES="), "{code}: {output}");
+    assert!(!output.contains(token.expose()), "{output}");
+}
+
+#[test]
 fn transactional_id_belongs_to_its_first_user_until_that_is_deleted() {
     let secured = Secured::formed(1, 1);
     secured.add_user("first", "--produce orders");

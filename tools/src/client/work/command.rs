@@ -9,6 +9,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitStatus};
 
 use palisade_cli::QueueWorkArgs;
+use palisade_process::security::TOKEN_VARIABLE;
 use palisade_sidecar::client::QueueRecord;
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::{Pid, Signal, kill_process_group};
@@ -28,6 +29,8 @@ impl RunningCommand {
         input.write_all_at(&record.value, 0)?;
         let mut command = Command::new(&args.command[0]);
         command.args(&args.command[1..]).stdin(input).process_group(0).env_remove("PALISADE_KEY");
+        // A program may log its environment. The other settings name files, and hold no secret.
+        command.env_remove(TOKEN_VARIABLE);
         command.env("PALISADE_QUEUE", &args.queue.name);
         command.env("PALISADE_RECEIPT", record.receipt.to_string());
         command.env("PALISADE_DELIVERIES", record.deliveries.to_string());
