@@ -1,6 +1,7 @@
 //! `palisade produce` and `palisade consume` against three real voters and two real nodes.
 
 mod complete_reads;
+mod group_outages;
 mod keyed_records;
 mod limited_memory;
 mod resent_input;

@@ -101,12 +101,7 @@ async fn check_kafka_members(
         let stream = storage.strip_suffix(GROUPS_SUFFIX).unwrap_or(&storage);
         host.kafka_members.check_none(&context, host.routes.subscribe(), &group, stream).await
     };
-    match port.service.consumers.off_shard(checking).await {
-        // No Kafka member can commit without its coordinator, and a failure of that must not stop
-        // the consumers that never use Kafka.
-        Err(DataError::Unavailable { .. }) if matches!(call, GroupCall::Join { .. }) => Ok(()),
-        checked => checked,
-    }
+    port.service.consumers.off_shard(checking).await
 }
 
 async fn is_kafka_topic(port: &ShardPort, stream: u128) -> Result<bool, DataError> {
