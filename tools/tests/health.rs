@@ -257,7 +257,7 @@ fn node_that_keeps_its_records_in_memory_is_a_finding() {
 
 /// The test cluster's members all accept such a disk.
 #[test]
-fn node_that_has_accepted_unflushed_syncs_is_a_finding() {
+fn member_that_has_accepted_unflushed_syncs_is_a_finding() {
     use palisade_test_host::mounted::{EXT4, FileSystem, Mounted};
     let kind = FileSystem { options: "nobarrier", bytes: 1 << 30, ..EXT4 };
     let Some(mounted) = Mounted::make(kind, env!("CARGO_TARGET_TMPDIR")) else { return };
@@ -272,6 +272,7 @@ fn node_that_has_accepted_unflushed_syncs_is_a_finding() {
     cluster.until_serving();
 
     until_found(&cluster, "cache_not_flushed", "node n1");
+    until_found(&cluster, "cache_not_flushed", "voter v1");
 }
 
 #[test]

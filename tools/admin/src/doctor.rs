@@ -10,8 +10,13 @@ use palisade_sidecar::types::Finding;
 use super::{classify, show};
 
 /// The findings that a voter does not learn about other voters.
-const LOCAL_CODES: [&str; 4] =
-    ["port_open", "connections_refused", "certificate_expires", "certificate_files_unusable"];
+const LOCAL_CODES: [&str; 5] = [
+    "cache_not_flushed",
+    "port_open",
+    "connections_refused",
+    "certificate_expires",
+    "certificate_files_unusable",
+];
 
 /// Prints the findings. The exit code is 1 if there are any.
 pub(crate) async fn run(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {

@@ -75,6 +75,6 @@ pub(crate) fn exists(path: &Path, advice: &str) -> Refusal {
     Refusal(format!("{} exists already; {advice}", path.display()))
 }
 
-fn directory_of(path: &Path) -> &Path {
+pub(crate) fn directory_of(path: &Path) -> &Path {
     path.parent().filter(|it| *it != Path::new("")).unwrap_or(Path::new("."))
 }

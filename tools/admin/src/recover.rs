@@ -12,7 +12,7 @@ use palisade_process::outcome::{Outcome, Refusal, UsageError};
 use palisade_process::quantities::counted;
 use palisade_sidecar::recovery::{self, RecoveryError, RestoreTarget, Survivor};
 
-use crate::new_file::SECRET;
+use crate::new_file::{SECRET, directory_of};
 
 const USERS_PAUSED: &str = "any users are paused until every node has reported its own, or until you run \
                             `palisade user confirm`";
@@ -54,7 +54,8 @@ pub(crate) async fn recover(command: &RecoverCommand, json: bool) -> anyhow::Res
                 plan.id
             );
         }
-        RecoverCommand::Apply { data_dir, plan, credentials } => {
+        RecoverCommand::Apply { data_dir, plan, credentials, disk } => {
+            Refusal::check_flushes(data_dir, disk.allow_unflushed_syncs)?;
             let applied = recovery::apply_with(data_dir, plan, credentials.load()?).await;
             let plan = applied.map_err(classify)?;
             if json {
@@ -92,7 +93,10 @@ fn print_survivor(survivor: &Survivor) {
 
 pub(crate) async fn snapshot(command: &SnapshotCommand, json: bool) -> anyhow::Result<Outcome> {
     match command {
-        SnapshotCommand::Save { file, admin } => save(file, admin, json).await,
+        SnapshotCommand::Save { file, admin, disk } => {
+            Refusal::check_flushes(file, disk.allow_unflushed_syncs)?;
+            save(file, admin, json).await
+        }
         SnapshotCommand::Inspect { file, against } => inspect(file, against.as_deref(), json),
         SnapshotCommand::Restore(args) => restore(args, json).await,
     }
@@ -107,6 +111,7 @@ async fn save(path: &Path, admin: &AdminArgs, json: bool) -> anyhow::Result<Outc
     let mut file = created.with_context(writing)?;
     file.write_all(&bytes).with_context(writing)?;
     file.sync_all().with_context(writing)?;
+    File::open(directory_of(path)).and_then(|parent| parent.sync_all()).with_context(writing)?;
     // Verify the saved file now, with the same checks that a restore will apply.
     inspect(path, None, json)
 }
@@ -141,6 +146,7 @@ fn inspect(file: &Path, against: Option<&Path>, json: bool) -> anyhow::Result<Ou
 }
 
 async fn restore(args: &SnapshotRestoreArgs, json: bool) -> anyhow::Result<Outcome> {
+    Refusal::check_flushes(&args.data_dir, args.disk.allow_unflushed_syncs)?;
     let target = RestoreTarget {
         data_dir: args.data_dir.clone(),
         name: args.name.clone(),

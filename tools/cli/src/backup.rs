@@ -5,14 +5,19 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
-use super::{ConfirmArgs, CredentialArgs, parse_duration};
+use super::{ConfirmArgs, CredentialArgs, DiskArgs, parse_duration};
 
 #[derive(Debug, Subcommand)]
 pub enum BackupCommand {
     /// Save the records, settings, positions and unfinished jobs of a running cluster. Only what is
     /// new is copied, also after an interruption. If some streams cannot be read, it saves the
     /// others and exits with 1.
-    Create(BackupCreateArgs),
+    Create {
+        #[command(flatten)]
+        common: BackupCreateArgs,
+        #[command(flatten)]
+        disk: DiskArgs,
+    },
     /// List the backups, oldest first.
     List(ArchiveArgs),
     /// Read and check every object. Exits with 1 at the first that is damaged or missing.
@@ -39,6 +44,8 @@ pub enum BackupCommand {
         dry_run: bool,
         #[command(flatten)]
         confirm: ConfirmArgs,
+        #[command(flatten)]
+        disk: DiskArgs,
     },
 }
 

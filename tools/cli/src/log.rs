@@ -42,11 +42,11 @@ pub enum LogCommand {
     },
 }
 
-/// The flag of the commands that write to the data directory.
+/// The flag of the commands that write records, backups or metadata to a disk.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct DiskArgs {
     /// Use a disk whose syncs are known not to flush, such as ext4 with `nobarrier`. A power cut
-    /// can then lose acknowledged records.
+    /// can then lose what the command has written.
     #[arg(long, env = "PALISADE_ALLOW_UNFLUSHED_SYNCS")]
     pub allow_unflushed_syncs: bool,
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::{AdminArgs, ConfirmArgs, CredentialArgs};
+use super::{AdminArgs, ConfirmArgs, CredentialArgs, DiskArgs};
 
 #[derive(Debug, Subcommand)]
 pub enum RecoverCommand {
@@ -35,6 +35,8 @@ pub enum RecoverCommand {
         plan: String,
         #[command(flatten)]
         credentials: CredentialArgs,
+        #[command(flatten)]
+        disk: DiskArgs,
     },
     /// List the retention limits that a recovery or a restore has paused, or apply them.
     ///
@@ -64,6 +66,8 @@ pub enum SnapshotCommand {
         file: PathBuf,
         #[command(flatten)]
         admin: AdminArgs,
+        #[command(flatten)]
+        disk: DiskArgs,
     },
     /// Verify a snapshot and summarize its contents.
     Inspect {
@@ -95,4 +99,6 @@ pub struct SnapshotRestoreArgs {
     /// the snapshot was taken.
     #[arg(long, default_value_t = 0, value_name = "N")]
     pub lineage_before: u64,
+    #[command(flatten)]
+    pub disk: DiskArgs,
 }

@@ -1,10 +1,11 @@
 //! Maps the result of a command to its exit code and its error message, as text or JSON.
 
 use std::fmt;
+use std::path::Path;
 use std::process::ExitCode;
 
 use palisade_engine::error::OpenError;
-use palisade_engine::io::UnflushedSyncs;
+use palisade_engine::io::{UnflushedSyncs, probe_storage};
 use palisade_sidecar::admin::AdminAnswer;
 
 /// The exit codes that docs/REFERENCE.md lists. clap itself exits with 2 on a usage error.
@@ -42,6 +43,19 @@ impl Refusal {
     /// Refuses a data directory, and names the flag that accepts it.
     pub fn of_unflushed(unflushed: &UnflushedSyncs) -> Refusal {
         Refusal(format!("{unflushed}; or accept that risk with --allow-unflushed-syncs"))
+    }
+
+    /// Refuses to write at `path` if the syncs of its disk are known not to flush, unless the
+    /// caller has accepted that.
+    pub fn check_flushes(path: &Path, is_accepted: bool) -> Result<(), Refusal> {
+        match UnflushedSyncs::check(path, probe_storage) {
+            Err(UnflushedSyncs { finding, .. }) if !is_accepted => Err(Refusal(format!(
+                "{} {finding}; {}; or accept that risk with --allow-unflushed-syncs",
+                path.display(),
+                finding.advice()
+            ))),
+            _ => Ok(()),
+        }
     }
 }
 

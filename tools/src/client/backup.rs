@@ -24,8 +24,9 @@ const ADMIN_DEADLINE: Duration = Duration::from_secs(10);
 
 pub(crate) async fn backup(command: &BackupCommand, json: bool) -> anyhow::Result<Outcome> {
     match command {
-        BackupCommand::Create(args) => {
+        BackupCommand::Create { common: args, disk } => {
             let archive = open(&args.archive)?;
+            check_disk(&args.archive, disk.allow_unflushed_syncs)?;
             let site = connect(args).await?;
             let created = with_progress(&archive, archive.create(&site, &args.stream)).await;
             let (summary, outcome) = match created {
@@ -71,7 +72,9 @@ pub(crate) async fn backup(command: &BackupCommand, json: bool) -> anyhow::Resul
             let all = all.map_err(classify)?;
             print(json, &json!(all), all.iter().map(|it| format!("verified {}", line(it))))
         }
-        BackupCommand::Prune { archive, keep, forget, dry_run, confirm } => {
+        BackupCommand::Prune { archive, keep, forget, dry_run, confirm, disk } => {
+            // A prune rewrites the manifests that it reduces.
+            check_disk(archive, disk.allow_unflushed_syncs || *dry_run)?;
             let mut options = PruneOptions::new(*keep);
             options.forget.clone_from(forget);
             options.dry_run = *dry_run;
@@ -154,6 +157,15 @@ fn open(args: &ArchiveArgs) -> anyhow::Result<Archive> {
     options.instance_credentials = args.s3_instance_credentials;
     options.deadline = Some(args.deadline);
     Archive::open(&args.url, &options).map_err(classify)
+}
+
+/// Refuses an archive in a directory whose syncs are known not to flush.
+fn check_disk(args: &ArchiveArgs, is_accepted: bool) -> Result<(), Refusal> {
+    match args.url.split_once("://") {
+        Some(("file", path)) => Refusal::check_flushes(path.as_ref(), is_accepted),
+        Some(_) => Ok(()),
+        None => Refusal::check_flushes(args.url.as_ref(), is_accepted),
+    }
 }
 
 async fn connect(args: &BackupCreateArgs) -> anyhow::Result<Site> {

@@ -32,6 +32,11 @@ fn disk_without_barriers_is_refused_and_stays_unchanged() {
          --admin-listen 127.0.0.1:0",
         "sidecar run --name v1 --data-dir DIR --join --listen 127.0.0.1:0 \
          --admin-listen 127.0.0.1:0",
+        "backup create DIR --admin 127.0.0.1:1 --deadline 1s",
+        "backup prune file://DIR --keep 1",
+        "snapshot save DIR --admin 127.0.0.1:1",
+        "snapshot restore saved --data-dir DIR --name v1 --listen 127.0.0.1:1",
+        "recover apply --data-dir DIR --plan 1",
     ] {
         check_refused(command, directory);
     }

@@ -10,6 +10,7 @@ use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::net::ports::Ports;
 use palisade_sidecar_metadata::security::Security;
 use palisade_sidecar_metadata::state::{NodeId, Refusal};
+use palisade_sidecar_metadata::status::Finding;
 use palisade_sidecar_metadata::status::{Answer, VoterHint};
 use palisade_sidecar_metadata::timings::Timings;
 use tokio::time::Instant;
@@ -45,6 +46,8 @@ pub(crate) struct VoterContext {
     pub(super) version: &'static str,
     pub(super) lifecycle: Lifecycle,
     pub(super) directory: LocalDirectory,
+    /// Set if the voter was allowed to start on a disk whose syncs do not flush.
+    pub(super) unflushed_syncs: Option<Finding>,
     pub(super) node: RaftNode,
 
     // The other members.

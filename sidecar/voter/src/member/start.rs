@@ -119,6 +119,7 @@ async fn open_and_spawn(
         version,
         lifecycle: Lifecycle::new(),
         directory: LocalDirectory::new(directory, halt, file_system),
+        unflushed_syncs: host_info::unflushed_syncs(&config.name, &config.data_directory),
         node: RaftNode::new(id, raft, machine, log, followers),
         peers,
         roster: Roster::new(config.peers.clone()),

@@ -37,6 +37,7 @@ impl MetadataRole {
         let listening = [voter.config.listen, voter.config.admin_listen];
         findings.extend(Finding::of_security(voter.name(), &voter.security, listening));
         findings.extend(voter.ports.findings(voter.name()));
+        findings.extend(voter.unflushed_syncs.clone());
         let nodes = view.nodes().filter(|node| node.duty != Duty::Retired).count();
         findings.extend(check_node_count(nodes));
         findings.extend(check_streams(streams));

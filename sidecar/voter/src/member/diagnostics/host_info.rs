@@ -5,9 +5,11 @@
 use std::path::Path;
 use std::time::Duration;
 
+use palisade_engine::io::UnflushedSyncs;
 use palisade_engine::io::clock::Clock as _;
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::host::clock::HostClock;
+use palisade_sidecar_metadata::status::Finding;
 
 /// Returns this machine's wall clock, in milliseconds since the Unix epoch.
 pub(crate) fn wall_clock_ms() -> u64 {
@@ -46,6 +48,14 @@ pub(crate) fn file_system(path: &Path) -> String {
         }
     };
     kind.to_owned()
+}
+
+/// Reports a voter's directory on a disk whose syncs are known not to flush.
+pub(crate) fn unflushed_syncs(voter: &str, directory: &Path) -> Option<Finding> {
+    let found =
+        UnflushedSyncs::check(directory, |path| host::files().findings(path)).err()?.finding;
+    let what = format!("the data directory of voter {voter} {found}");
+    Some(Finding::new(found.code(), what, found.advice()))
 }
 
 #[cfg(test)]
