@@ -78,6 +78,31 @@ fn deletion_names_the_nodes_that_are_down_and_succeeds_once_one_is_back() {
     assert_eq!(cluster.get("v2", "/v1/streams/orders").status, 200, "the new stream stays");
 }
 
+/// A voter that has started from a snapshot knows the operation, but not the stream's replicas.
+#[test]
+fn repeated_deletion_still_waits_for_the_nodes_on_a_voter_that_has_it_from_a_snapshot() {
+    const OPERATION: &str = "00000000-0000-0000-0000-000000000008";
+    let mut cluster = Cluster::formed(1, 3);
+    create_orders(&cluster);
+    NODES.iter().for_each(|node| cluster.kill(node));
+    let delete = ["stream", "delete", "orders", "--operation-id", OPERATION, "--deadline", "3s"];
+    assert_eq!(cluster.palisade(&["v1"], &delete).json["unconfirmed"], json!(NODES));
+    let directory = cluster.directory("v1");
+    let snapshot = directory.with_extension("snapshot").display().to_string();
+    change(&cluster, &["v1"], &["snapshot", "save", &snapshot]);
+    cluster.kill("v1");
+    std::fs::remove_dir_all(&directory).unwrap();
+    let address = cluster.address("v1");
+    let target = ["--data-dir", directory.to_str().unwrap(), "--name", "v1", "--listen", &address];
+    change(&cluster, &["v1"], &[&["snapshot", "restore", &snapshot], &target[..]].concat());
+    cluster.start("v1");
+    cluster.until_held();
+
+    let repeated = cluster.palisade(&["v1"], &delete);
+
+    assert_eq!((repeated.code, &repeated.json["unconfirmed"]), (4, &json!(NODES)), "{repeated:?}");
+}
+
 #[test]
 fn deletion_of_a_dead_letter_stream_is_announced_and_then_a_finding() {
     let cluster = Cluster::formed(1, 1);
