@@ -219,6 +219,13 @@ impl OpenedFile {
         if self.is_direct { bytes - bytes % BLOCK_BYTES } else { bytes }
     }
 
+    /// Returns whether `RWF_DSYNC` may be a write and then a flush, between which the device can
+    /// drop its cache. Linux uses FUA only for a direct write to blocks that were written before.
+    /// Source: iomap_dio_bio_iter in linux/fs/iomap/direct-io.c.
+    pub(crate) fn may_write_then_flush(&self) -> bool {
+        !self.writes_to_device || self.needs_flushes || !self.is_prewritten()
+    }
+
     pub(crate) fn shares_syncs(&self) -> bool {
         self.cache.is_some() && self.is_prewritten()
     }

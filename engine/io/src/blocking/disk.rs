@@ -158,7 +158,9 @@ impl DiskFile for BlockingFile {
         let is_inline = mode == WriteMode::Durable && bytes.len() <= self.inline_bytes_max;
         // An engine that writes inline has one shard, so no check can run during this write.
         let may_race = mode == WriteMode::Durable && !is_inline;
-        let _running = may_race.then(|| self.calls.failed_syncs().begin());
+        let failed_syncs = self.calls.failed_syncs();
+        let failures_before = failed_syncs.count();
+        let _running = may_race.then(|| failed_syncs.begin());
         let write = move |file: &OpenedFile| disk_calls::write(file, &bytes, position, mode);
         let written = if is_inline {
             let path = &self.file.path;
@@ -167,7 +169,11 @@ impl DiskFile for BlockingFile {
         } else {
             self.call(DiskOperation::Write, Some(position), write).await
         };
-        written.map_err(|error| self.calls.failed_syncs().note_write(mode, error))
+        written.map_err(|error| failed_syncs.note_write(mode, error))?;
+        if may_race && self.file.may_write_then_flush() {
+            failed_syncs.check_reported_since(failures_before, &self.file.path)?;
+        }
+        Ok(())
     }
 
     async fn read(&self, buffer: Extent, position: Position) -> Result<Extent, DiskError> {
@@ -209,6 +215,12 @@ impl DiskFile for BlockingFile {
 
 #[cfg(test)]
 mod tests {
+    use std::pin::pin;
+
+    use futures_util::FutureExt;
+    use palisade_engine_format::id::BLOCK_BYTES;
+    use rustix::io::Errno;
+
     use super::*;
     use crate::conformance;
 
@@ -224,5 +236,34 @@ mod tests {
             let inline = crate::AnyDisk::new(disk.writing_inline(64 << 10));
             conformance::check_disk(&inline, directory.path()).await;
         });
+    }
+
+    /// The only helper thread is kept busy, so the write is still running when the sync fails.
+    #[test]
+    fn durable_write_through_the_page_cache_fails_if_another_sync_fails_meanwhile() {
+        let directory = conformance::scratch_directory();
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        let runtime = builder.max_blocking_threads(1).build().unwrap();
+
+        let (overlapping, later) = runtime.block_on(async {
+            let disk = BlockingDisk::new(Arena::new(2 << 20));
+            let path = directory.path().join("file");
+            let opened = disk.calls.open(&path, OpenMode::CreateNew, false).await.unwrap();
+            let calls = disk.calls.clone();
+            let file = BlockingFile { file: Arc::new(opened), calls, inline_bytes_max: 0 };
+            let block = disk.arena().allocate(BLOCK_BYTES).unwrap().freeze();
+            let (release, released) = std::sync::mpsc::channel::<()>();
+            crate::cores::spawn_helper(move || released.recv());
+            let mut write = pin!(file.write(block.clone(), Position::ZERO, WriteMode::Durable));
+            assert!(write.as_mut().now_or_never().is_none());
+
+            let error = DiskError::new(DiskOperation::Sync, "g".as_ref(), None, Errno::IO.into());
+            disk.failed_syncs().note(error);
+            drop(release);
+            (write.await, file.write(block, Position::ZERO, WriteMode::Durable).await)
+        });
+
+        assert_eq!(overlapping.unwrap_err().operation, DiskOperation::Sync);
+        later.unwrap();
     }
 }

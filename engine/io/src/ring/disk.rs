@@ -420,20 +420,22 @@ impl DiskFile for RingFile {
         // With `RWF_DSYNC` a kernel worker would start the flush, and on busy cores it waits for the
         // scheduler's next tick. Source: docs/STORAGE.md#durable-writes.
         let failed_syncs = self.shared.calls.failed_syncs();
+        let failures_before = failed_syncs.count();
+        // Appends wait for this write, so it does not wait for the syncs of other files.
+        let check = || failed_syncs.check_reported_since(failures_before, &self.file.path);
         if !self.file.needs_flushes {
             let _running = failed_syncs.begin();
             match self.write_all(bytes.clone(), position, RWF_DSYNC).await {
                 // The file system rejected the flag before writing anything.
                 Err(refused) if Errno::from_io_error(&refused) == Some(Errno::OPNOTSUPP) => {}
+                Ok(()) if self.file.may_write_then_flush() => return check(),
                 answer => return answer.map_err(failed),
             }
         }
-        let failures_before = failed_syncs.count();
         // Never link the sync to the write. If the link is cut, the sync can run first and succeed.
         self.write_all(bytes, position, 0).await.map_err(failed)?;
         self.sync().await?;
-        // Appends wait for this write, so it does not wait for the syncs of other files.
-        failed_syncs.check_reported_since(failures_before, &self.file.path)
+        check()
     }
 
     async fn read(&self, buffer: Extent, position: Position) -> Result<Extent, DiskError> {
