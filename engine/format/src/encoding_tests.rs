@@ -5,7 +5,7 @@ use proptest::prelude::{any, prop, proptest};
 
 use super::{
     BatchError, BatchStamp, Compression, Encoding, HEADERS_BYTES_MAX, KEY_BYTES_MAX, Record,
-    RecordBatch, RecordLayout, StoredBatch,
+    RecordBatch, RecordLayout, StoredBatch, TOMBSTONE_HEADER,
 };
 use crate::WallTime;
 use crate::id::Offset;
@@ -16,6 +16,37 @@ fn stored(batch: &RecordBatch) -> StoredBatch {
     let mut bytes = vec![0; batch.bytes()];
     batch.write_into(&mut bytes, &stamp);
     StoredBatch::decode(&bytes.into()).unwrap()
+}
+
+/// Returns whether the record is a tombstone once it is stored, and the names of its headers.
+fn stored_tombstone(record: Record<'_>) -> (bool, Vec<String>) {
+    let mut builder = RecordBatch::builder();
+    builder.push_record(&record).unwrap();
+    let batch = stored(&builder.finish());
+    let (_, record) = batch.full_records().unwrap().next().unwrap();
+    (record.is_tombstone(), record.headers().map(|(name, _)| name.to_owned()).collect())
+}
+
+#[test]
+fn record_with_a_value_or_a_false_header_is_no_tombstone() {
+    let is_tombstone = |value: &str, header: &str| {
+        let headers = [(TOMBSTONE_HEADER, header.as_bytes())];
+        stored_tombstone(Record::new(value.as_bytes()).with_key(b"k").with_headers(&headers)).0
+    };
+
+    assert_eq!(["", "true", "1"].map(|header| is_tombstone("", header)), [true; 3]);
+    assert_eq!(["false", "0", "no"].map(|header| is_tombstone("", header)), [false; 3]);
+    assert_eq!(["", "true"].map(|header| is_tombstone("tea", header)), [false; 2]);
+}
+
+#[test]
+fn tombstone_that_gets_headers_stays_one() {
+    let tombstone = Record::tombstone(b"k").with_headers(&[("source", b"web")]);
+    let own_headers: Vec<_> = tombstone.headers().collect();
+
+    let expected = (true, vec!["source".to_owned(), TOMBSTONE_HEADER.to_owned()]);
+    assert_eq!(stored_tombstone(tombstone), expected);
+    assert_eq!(stored_tombstone(tombstone.with_headers(&own_headers)), expected);
 }
 
 fn keyed() -> RecordBatch {

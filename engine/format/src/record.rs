@@ -25,7 +25,7 @@ pub const HEADERS_BYTES_MAX: usize = u16::MAX as usize;
 /// The size of a keyed record without its key, headers and value.
 pub(crate) const FIXED_BYTES: usize = 12;
 
-/// The name of the header that makes a record a [tombstone](Record::tombstone).
+/// The name of the header that marks a [tombstone](Record::is_tombstone).
 pub const TOMBSTONE_HEADER: &str = "palisade-tombstone";
 
 const NO_KEY: u16 = u16::MAX;
@@ -64,6 +64,8 @@ pub struct Record<'a> {
 #[derive(Clone, Copy, Debug)]
 enum HeaderList<'a> {
     Pairs(&'a [(&'a str, &'a [u8])]),
+    /// These pairs, followed by the header of a tombstone.
+    TombstonePairs(&'a [(&'a str, &'a [u8])]),
     Encoded(&'a [u8]),
 }
 
@@ -76,16 +78,20 @@ impl<'a> Record<'a> {
     }
 
     /// Creates a record that deletes `key` from a compacted partition. It has an empty value and
-    /// the header [`TOMBSTONE_HEADER`], which [`with_headers`](Self::with_headers) would replace.
+    /// the header [`TOMBSTONE_HEADER`].
     #[must_use]
     pub fn tombstone(key: &'a [u8]) -> Record<'a> {
-        Record::new(&[]).with_key(key).with_headers(&[(TOMBSTONE_HEADER, &[])])
+        Record { headers: HeaderList::TombstonePairs(&[]), ..Record::new(&[]).with_key(key) }
     }
 
-    /// Returns whether the record has the header [`TOMBSTONE_HEADER`].
+    /// Returns whether the record deletes its key: its value is empty, and it has the header
+    /// [`TOMBSTONE_HEADER`] with the value `true`, `1` or none.
     #[must_use]
     pub fn is_tombstone(&self) -> bool {
-        self.headers().any(|(name, _)| name == TOMBSTONE_HEADER)
+        let marks_tombstone = |(name, value): (&str, &[u8])| {
+            name == TOMBSTONE_HEADER && matches!(value, b"" | b"true" | b"1")
+        };
+        self.value.is_empty() && self.headers().any(marks_tombstone)
     }
 
     /// Sets the key. An empty key differs from no key.
@@ -94,9 +100,13 @@ impl<'a> Record<'a> {
         Record { key: Some(key), ..self }
     }
 
-    /// Sets the headers. Their order is kept, and a name may repeat.
+    /// Sets the headers. Their order is kept, and a name may repeat. A tombstone keeps its
+    /// [`TOMBSTONE_HEADER`], unless `headers` has that name too.
     #[must_use]
     pub fn with_headers(self, headers: &'a [(&'a str, &'a [u8])]) -> Record<'a> {
+        if self.is_tombstone() && headers.iter().all(|(name, _)| *name != TOMBSTONE_HEADER) {
+            return Record { headers: HeaderList::TombstonePairs(headers), ..self };
+        }
         Record { headers: HeaderList::Pairs(headers), ..self }
     }
 
@@ -199,7 +209,7 @@ impl<'a> Record<'a> {
     /// Returns whether the headers of a decoded record can all be read.
     pub(crate) fn has_valid_headers(&self) -> bool {
         match self.headers {
-            HeaderList::Pairs(_) => true,
+            HeaderList::Pairs(_) | HeaderList::TombstonePairs(_) => true,
             HeaderList::Encoded(bytes) => self.headers_bytes() == bytes.len(),
         }
     }
@@ -223,6 +233,14 @@ impl<'a> Iterator for Headers<'a> {
                 let (first, rest) = pairs.split_first()?;
                 self.0 = HeaderList::Pairs(rest);
                 Some(*first)
+            }
+            HeaderList::TombstonePairs([first, rest @ ..]) => {
+                self.0 = HeaderList::TombstonePairs(rest);
+                Some(*first)
+            }
+            HeaderList::TombstonePairs([]) => {
+                self.0 = HeaderList::Pairs(&[]);
+                Some((TOMBSTONE_HEADER, &[]))
             }
             HeaderList::Encoded(bytes) => {
                 let (name_bytes, rest) = split_length(bytes)?;
