@@ -5,19 +5,16 @@
 //! It is a [state file](crate::agent::directory::state_file) with magic `PALUSER1`. A lost or
 //! corrupt file admits no user until a voter answers. A node without TLS has no copy.
 
-use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use palisade_sidecar_metadata::host;
-use palisade_sidecar_metadata::host::files::Mode;
 use palisade_sidecar_metadata::host::task::spawn_blocking;
 use palisade_sidecar_metadata::security::{Access, Users};
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::wire::users::{LookupV13, OfferAnswer, UserTable};
 use palisade_sidecar_metadata::wire::version::{VERSION_13, VERSION_18};
-use palisade_sidecar_metadata::wire::{WireError, decode_as, encode_as};
+use palisade_sidecar_metadata::wire::{WireError, encode_as};
 use tokio::sync::watch;
 
 use super::context::NodeContext;
@@ -44,13 +41,12 @@ impl UserCopy {
     /// Reads the file. This blocks.
     pub(crate) fn load(directory: &Path) -> UserCopy {
         let path = directory.join(FILE_NAME);
-        let table = read(&path).unwrap_or_else(|error| {
-            if error.kind() != io::ErrorKind::NotFound {
-                let path = path.display();
-                tracing::warn!(%path, %error, "cannot read the users; waiting for a voter");
-            }
-            UserTable::default()
+        let found = state_file::load(&path, MAGIC, VERSION).unwrap_or_else(|error| {
+            let path = path.display();
+            tracing::warn!(%path, %error, "cannot read the users; waiting for a voter");
+            None
         });
+        let table: UserTable = found.unwrap_or_default();
         UserCopy { users: watch::Sender::new(table.users.clone()), loaded: table }
     }
 
@@ -96,8 +92,9 @@ impl UserCopy {
             if let Some(table) = newer {
                 self.users.send_replace(table.users.clone());
                 let path = context.config().data_directory.join(FILE_NAME);
-                let stored = table.clone();
-                let storing = spawn_blocking(move || store(&path, &stored));
+                let content = encode_as(VERSION, &table);
+                let storing =
+                    spawn_blocking(move || state_file::replace_private(&path, MAGIC, &content));
                 if let Err(error) = storing.await.unwrap_or_else(|error| Err(error.into())) {
                     // The next connection gets the table again. Until it is stored, a restart
                     // without voters would bring back a deleted user.
@@ -137,16 +134,4 @@ async fn offer(
         }
     }
     Ok(OfferAnswer::Taken)
-}
-
-fn read(path: &Path) -> io::Result<UserTable> {
-    let bytes = host::files().read(path)?;
-    let content = state_file::content(MAGIC, &bytes).ok_or(io::ErrorKind::InvalidData)?;
-    decode_as(VERSION, content).map_err(io::Error::other)
-}
-
-fn store(path: &Path, table: &UserTable) -> io::Result<()> {
-    // Only the owner may read the file that will be renamed into place.
-    host::files().open(&state_file::temporary(path), Mode::UpdatePrivate)?;
-    state_file::replace(path, MAGIC, &encode_as(VERSION, table))
 }

@@ -21,6 +21,17 @@ pub enum Mode {
     Truncate,
 }
 
+/// What [`FileSystem::exchange`] has done.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Exchange {
+    /// The two files have swapped their names.
+    Swapped,
+    /// The file was renamed, because the target did not exist.
+    NoTarget,
+    /// The file was renamed, because the file system cannot swap names.
+    Unsupported,
+}
+
 /// An exclusive lock, which lasts until it is dropped.
 pub type FileLock =
     Box<dyn Debug + Send + Sync + std::panic::RefUnwindSafe + std::panic::UnwindSafe>;
@@ -48,7 +59,7 @@ pub trait FileSystem {
     fn sync_directory(&self, path: &Path) -> io::Result<()>;
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
     /// Like `rename`, but leaves the replaced file at `from` if the file system can.
-    fn exchange(&self, from: &Path, to: &Path) -> io::Result<()>;
+    fn exchange(&self, from: &Path, to: &Path) -> io::Result<Exchange>;
     fn remove(&self, path: &Path) -> io::Result<()>;
     fn space(&self, directory: &Path) -> io::Result<DiskSpace>;
     /// The type of the file system. Source: statfs(2).

@@ -14,7 +14,7 @@ use palisade_engine::offline::kept_files;
 use rustix::fs::{CWD, RenameFlags, renameat_with, statfs, statvfs};
 use rustix::io::Errno;
 
-use super::files::{File, FileLock, FileSystem, Mode};
+use super::files::{Exchange, File, FileLock, FileSystem, Mode};
 
 pub(super) struct SystemFiles;
 
@@ -62,11 +62,12 @@ impl FileSystem for SystemFiles {
         fs::rename(from, to)
     }
 
-    fn exchange(&self, from: &Path, to: &Path) -> io::Result<()> {
+    fn exchange(&self, from: &Path, to: &Path) -> io::Result<Exchange> {
         match renameat_with(CWD, from, CWD, to, RenameFlags::EXCHANGE) {
-            // The target does not exist yet, or the file system does not support `RENAME_EXCHANGE`.
-            Err(Errno::NOENT | Errno::INVAL | Errno::NOSYS) => fs::rename(from, to),
-            exchanged => Ok(exchanged?),
+            Ok(()) => Ok(Exchange::Swapped),
+            Err(Errno::NOENT) => fs::rename(from, to).and(Ok(Exchange::NoTarget)),
+            Err(Errno::INVAL | Errno::NOSYS) => fs::rename(from, to).and(Ok(Exchange::Unsupported)),
+            Err(error) => Err(error.into()),
         }
     }
 

@@ -11,10 +11,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use palisade_engine::id::StreamId;
-use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::host::task::spawn_blocking;
+use palisade_sidecar_metadata::wire::encode_as;
 use palisade_sidecar_metadata::wire::session::health::LISTED_DELETIONS_MAX;
-use palisade_sidecar_metadata::wire::{decode_as, encode_as};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -66,13 +65,13 @@ impl Deletions {
     /// Reads the file. Call it before any other method.
     pub(crate) async fn load(&self, directory: &Path) {
         let path = directory.join(FILE_NAME);
-        let reading = spawn_blocking(move || read(&path));
+        let reading = spawn_blocking(move || state_file::load::<List>(&path, MAGIC, VERSION));
         match reading.await.unwrap_or_else(|error| Err(error.into())) {
-            Ok(list) => {
+            Ok(Some(list)) => {
                 let deleted = list.streams.iter().copied().collect();
                 *lock(&self.state) = State { list, deleted, ..State::default() };
             }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Ok(None) => {}
             Err(error) => tracing::warn!(%error, "cannot read which streams were deleted"),
         }
     }
@@ -174,12 +173,6 @@ impl Deletions {
         state.finished.retain(|(_, at)| at.elapsed() < LISTED_FOR);
         state.finished.iter().map(|(stream, _)| Uuid::from_u128(*stream)).collect()
     }
-}
-
-fn read(path: &Path) -> io::Result<List> {
-    let bytes = host::files().read(path)?;
-    let content = state_file::content(MAGIC, &bytes).ok_or(io::ErrorKind::InvalidData)?;
-    decode_as(VERSION, content).map_err(io::Error::other)
 }
 
 #[cfg(test)]

@@ -4,16 +4,14 @@
 //! streams stay closed on a node that restarts and reaches no voter.
 
 use std::collections::BTreeSet;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::host::task::spawn_blocking;
 use palisade_sidecar_metadata::wire::data::DataError;
+use palisade_sidecar_metadata::wire::encode_as;
 use palisade_sidecar_metadata::wire::session::MetadataPoint;
-use palisade_sidecar_metadata::wire::{decode_as, encode_as};
 use serde::{Deserialize, Serialize};
 
 use crate::agent::directory::state_file;
@@ -61,13 +59,12 @@ impl RestoringStreams {
     /// Reads the file. This blocks.
     pub(crate) fn load(directory: &Path) -> RestoringStreams {
         let path = directory.join(FILE_NAME);
-        let list = read(&path).unwrap_or_else(|error| {
-            if error.kind() != io::ErrorKind::NotFound {
-                let path = path.display();
-                tracing::warn!(%path, %error, "cannot read which streams are being restored");
-            }
-            List::default()
+        let found = state_file::load(&path, MAGIC, VERSION).unwrap_or_else(|error| {
+            let path = path.display();
+            tracing::warn!(%path, %error, "cannot read which streams are being restored");
+            None
         });
+        let list: List = found.unwrap_or_default();
         RestoringStreams {
             path,
             has_any: AtomicBool::new(!list.closed.is_empty()),
@@ -119,12 +116,6 @@ impl RestoringStreams {
         }
         Ok(())
     }
-}
-
-fn read(path: &Path) -> io::Result<List> {
-    let bytes = host::files().read(path)?;
-    let content = state_file::content(MAGIC, &bytes).ok_or(io::ErrorKind::InvalidData)?;
-    decode_as(VERSION, content).map_err(io::Error::other)
 }
 
 #[cfg(test)]

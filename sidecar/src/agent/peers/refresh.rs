@@ -8,10 +8,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use palisade_engine::id::NodeId;
-use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::host::task::spawn_blocking;
 use palisade_sidecar_metadata::stop_flag::raised;
-use palisade_sidecar_metadata::wire::{decode_as, encode_as};
+use palisade_sidecar_metadata::wire::encode_as;
 
 use super::addresses::PeerAddresses;
 use super::{PeerTable, Peers};
@@ -85,22 +84,12 @@ async fn store(path: &Path, known: &Peers) {
 }
 
 fn load(path: &Path) -> Peers {
-    let bytes = match host::files().read(path) {
-        Ok(bytes) => bytes,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Peers::new(),
-        Err(error) => {
-            tracing::warn!(path = %path.display(), %error, "cannot read the peer addresses");
-            return Peers::new();
-        }
-    };
-    let peers = state_file::content(MAGIC, &bytes);
-    peers.and_then(|peers| decode_as(VERSION, peers).ok()).unwrap_or_else(|| {
-        tracing::warn!(
-            path = %path.display(),
-            "the peer file is corrupt; waiting for the voters' list"
-        );
-        Peers::new()
-    })
+    let found = state_file::load(path, MAGIC, VERSION).unwrap_or_else(|error| {
+        let path = path.display();
+        tracing::warn!(%path, %error, "cannot read the peer addresses; waiting for a voter");
+        None
+    });
+    found.unwrap_or_default()
 }
 
 fn names_of(known: &Peers) -> BTreeMap<NodeId, String> {

@@ -21,7 +21,7 @@ use palisade_engine_io::disk::{
 };
 use palisade_engine_io::simulated::disk::without_latency;
 use palisade_engine_io::simulated::{SimulatedDisk, SimulatedFile, SimulatedStorage};
-use palisade_sidecar_metadata::host::files::{File, FileLock, FileSystem, Mode};
+use palisade_sidecar_metadata::host::files::{Exchange, File, FileLock, FileSystem, Mode};
 use send_wrapper::SendWrapper;
 
 pub(super) const ARENA_BYTES: usize = 1 << 20;
@@ -120,8 +120,8 @@ impl FileSystem for Files {
         self.device.call(self.device.disk.rename(from, to))
     }
 
-    fn exchange(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.rename(from, to)
+    fn exchange(&self, from: &Path, to: &Path) -> io::Result<Exchange> {
+        self.rename(from, to).and(Ok(Exchange::Unsupported))
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
