@@ -203,6 +203,23 @@ async fn pipelined_batches_are_stored_once_and_in_order_when_responses_are_lost(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn pipelined_batches_begin_only_at_the_expected_offset() {
+    let cluster = Cluster::formed(1).await;
+    cluster.create("s", 1, Policy::ServeSettled).await;
+    let mut producer = ProducerClient::new(cluster.client(), "s", 0);
+    let batches = || stream::iter([b"a", b"b", b"c"].map(|record| (batch(&[record]), ())));
+    let at = |offset| AppendOptions { expected_offset: Some(offset), ..AppendOptions::default() };
+
+    producer.append_all(batches(), at(0), |(), _| {}).await.unwrap();
+    let refused = producer.append_all(batches(), at(0), |(), _| {}).await.unwrap_err();
+
+    let is_mismatch = matches!(refused, ClientError::Data(DataError::OffsetMismatch { .. }));
+    assert!(is_mismatch, "{refused:?}");
+    assert_eq!(read_all(&cluster.client(), "s", 0).await, ["a", "b", "c"]);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn single_records_share_batches_and_a_bad_one_affects_no_other() {
     let cluster = Cluster::formed(1).await;
     cluster.create("s", 1, Policy::ServeSettled).await;

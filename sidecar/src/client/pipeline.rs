@@ -29,6 +29,8 @@ struct Unanswered<T> {
 pub(super) struct Pipeline<'a, T> {
     producer: &'a mut ProducerClient,
     options: AppendOptions,
+    /// The offset that the first batch must get. No batch is sent ahead of that one's answer.
+    expected_offset: Option<u64>,
     window: VecDeque<Unanswered<T>>,
     /// A batch at or above this offset is new. Until one is, the caller may be resending other
     /// input than the log has, and nothing may be appended behind the first batch that differs.
@@ -42,8 +44,14 @@ impl<'a, T> Pipeline<'a, T> {
         options: AppendOptions,
         fresh_from: u64,
     ) -> Self {
-        let options = AppendOptions { expected_offset: None, ..options };
-        Pipeline { producer, options, window: VecDeque::new(), fresh_from, is_sending_ahead: false }
+        Pipeline {
+            producer,
+            options: AppendOptions { expected_offset: None, ..options },
+            expected_offset: options.expected_offset,
+            window: VecDeque::new(),
+            fresh_from,
+            is_sending_ahead: false,
+        }
     }
 
     pub(super) async fn run(
@@ -111,7 +119,9 @@ impl<'a, T> Pipeline<'a, T> {
                 let is_unknown = matches!(&first, Some(Err(error)) if may_have_executed(error));
                 let unknown = attempt.filter(|_| is_unknown).map(|attempt| attempt.unknown());
                 let earlier = Earlier { started: oldest.started, unknown };
-                self.producer.append_after(oldest.batch.clone(), self.options, earlier).await
+                let expected_offset = self.expected_offset.take();
+                let options = AppendOptions { expected_offset, ..self.options };
+                self.producer.append_after(oldest.batch.clone(), options, earlier).await
             }
         };
         if self.window.len() == 1 {

@@ -141,8 +141,8 @@ impl ProducerClient {
     /// Appends a stream of batches in order, with up to five in flight.
     ///
     /// Each batch comes with a tag of your choice. `answered` gets every tag in order, with the
-    /// result that [`append`](Self::append) would give. The expected offset in `options` is
-    /// ignored.
+    /// result that [`append`](Self::append) would give. An expected offset in `options` applies to
+    /// the first batch.
     ///
     /// # Errors
     ///
