@@ -1,11 +1,12 @@
 //! What the nodes' probes and disk checks have shown. It is never stored, and never affects safety.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use palisade_sidecar_metadata::state::NodeId;
 
 use super::capacity::Capacity;
-use crate::member::Outage;
+use crate::member::{FaultTimes, Outage};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Conditions {
@@ -14,6 +15,8 @@ pub(crate) struct Conditions {
     /// The nodes that replicate, but whose clients cannot connect.
     pub(crate) unreachable_by_clients: BTreeSet<NodeId>,
     pub(crate) outages: BTreeMap<NodeId, Outage>,
+    /// The times of faults, including those under earlier leaders.
+    pub(crate) fault_times: Arc<FaultTimes>,
     /// The nodes that should receive no further replicas.
     pub(crate) short_of_space: BTreeSet<NodeId>,
     pub(crate) capacity: Capacity,

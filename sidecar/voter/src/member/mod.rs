@@ -26,8 +26,8 @@ mod start;
 
 pub use config::{StartError, VoterConfig, VoterOptions};
 pub use diagnostics::examine::DRILL_MAX;
-pub(crate) use health::Outage;
 pub use health::{ClusterHealth, ReplicaCopy, ReplicaState, ReplicaStatus, Tolerance};
+pub(crate) use health::{Fault, FaultTimes, Outage, offline_replicas};
 pub(crate) use leadership::fitness;
 pub(crate) use membership::safety::{VoterState, VoterStates};
 pub use metadata_role::MetadataRole;

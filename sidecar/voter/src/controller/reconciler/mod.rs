@@ -17,6 +17,7 @@ use self::arrivals::Arrivals;
 use self::planner::{Action, Planner};
 use super::clock_reading::Reading;
 use super::input::{ElectorInput, NodeSession};
+use crate::member::{Fault, offline_replicas};
 
 /// The most changes of one pass. They must fit into a command of 256 KiB.
 const CHANGES_MAX: usize = 512;
@@ -116,9 +117,10 @@ impl Reconciler {
         }
         let delay = replace_delay(view);
         let mut replicas = Vec::new();
-        for (&node, _) in
-            self.impaired_since.iter().filter(|(_, since)| now.since(**since) >= delay)
-        {
+        for (&node, &since) in &self.impaired_since {
+            if duration_of(Fault::Impaired(node), since, input) < delay {
+                continue;
+            }
             let held = view.partitions().filter(|(_, _, partition)| {
                 partition.has_replica(node) || partition.target().iter().any(|it| it.0 == node)
             });
@@ -137,11 +139,8 @@ impl Reconciler {
     ) -> BTreeSet<(NodeId, PartitionId)> {
         let ElectorInput { view, now, conditions, .. } = input;
         let impaired = self.on_impaired_nodes(input);
-        let offline = view
-            .failed_copies()
-            .filter(|(.., fault)| !fault.may_promise() && *fault != ReplicaFault::Halted);
         let since = |key| (key, self.offline_since.get(&key).copied().unwrap_or(now));
-        self.offline_since = offline.map(|(node, id, _)| since((node, id))).collect();
+        self.offline_since = offline_replicas(view).map(since).collect();
         let is_dispensable = |&(node, id): &(NodeId, PartitionId)| {
             let Some(partition) = view.partition(id) else { return false };
             // A damaged replica is being repaired, and may have records that another one has lost.
@@ -154,9 +153,16 @@ impl Reconciler {
                 && partition.descriptor.replica_set.iter().all(is_intact)
         };
         let delay = replace_delay(view);
-        let overdue = self.offline_since.iter().filter(|(_, since)| now.since(**since) >= delay);
+        let overdue = self.offline_since.iter().filter(|&(&(node, id), &since)| {
+            duration_of(Fault::Offline(node, id), since, input) >= delay
+        });
         overdue.map(|(key, _)| *key).chain(impaired).filter(is_dispensable).collect()
     }
+}
+
+/// Returns how long a fault has lasted, which this leader has seen without a break from `since`.
+fn duration_of(fault: Fault, since: Reading, input: ElectorInput) -> Duration {
+    input.now.since(since).max(input.conditions.fault_times.total(fault))
 }
 
 /// Returns the numbers of hosts with a gone node and of all hosts, if several and at least a third

@@ -10,6 +10,7 @@ use palisade_sidecar_metadata::wire::session::health::HealthReport;
 use tokio::time::Instant;
 
 use super::deletions::AwaitedDeletions;
+use super::fault_times::{Fault, FaultTimes};
 use super::outages::{Outage, Outages};
 
 /// The time agreed by all clocks is cached for this long. With many nodes it is too costly to
@@ -54,6 +55,7 @@ pub(crate) struct HealthBoard {
     reports: Mutex<BTreeMap<NodeId, Received>>,
     registrations: Mutex<Registrations>,
     outages: Mutex<(Option<Instant>, Outages)>,
+    fault_times: Mutex<Arc<FaultTimes>>,
     counted_time: Mutex<Option<(Instant, u64)>>,
     pub(super) deletions: AwaitedDeletions,
 }
@@ -115,6 +117,15 @@ impl HealthBoard {
 
     pub(super) fn outages(&self) -> BTreeMap<NodeId, Outage> {
         lock(&self.outages).1.all()
+    }
+
+    pub(super) fn sample_faults(&self, faults: impl IntoIterator<Item = Fault>) {
+        let mut times = lock(&self.fault_times);
+        Arc::make_mut(&mut times).sample(faults, Instant::now());
+    }
+
+    pub(super) fn fault_times(&self) -> Arc<FaultTimes> {
+        Arc::clone(&lock(&self.fault_times))
     }
 
     /// Records that the connection that delivered `report` has closed.

@@ -16,6 +16,7 @@ use palisade_sidecar_metadata::wire::session::health::{
 };
 use serde::{Deserialize, Serialize};
 
+use super::fault_times::FaultTimes;
 use super::outages::Outage;
 use super::tolerance::{Calculator, Tolerance};
 use crate::controller::Conditions;
@@ -136,6 +137,7 @@ pub struct ClusterHealth {
     /// For each node, the probes of it that have failed minus those that have succeeded.
     failed_probes: BTreeMap<NodeId, i32>,
     outages: BTreeMap<NodeId, Outage>,
+    fault_times: Arc<FaultTimes>,
     /// The nodes that reach too few of the nodes that all others reach.
     cut_off: OnceLock<BTreeSet<NodeId>>,
     /// Whether any fault is known of a replica that the metadata considers in service.
@@ -166,6 +168,7 @@ impl ClusterHealth {
             unreported,
             failed_probes,
             outages: BTreeMap::new(),
+            fault_times: Arc::default(),
             cut_off: OnceLock::new(),
             has_faults: false,
         }
@@ -183,8 +186,13 @@ impl ClusterHealth {
         self.restarted.insert(node, report);
     }
 
-    pub(super) fn note_outages(&mut self, outages: BTreeMap<NodeId, Outage>) {
+    pub(super) fn note_outages(
+        &mut self,
+        outages: BTreeMap<NodeId, Outage>,
+        fault_times: Arc<FaultTimes>,
+    ) {
         self.outages = outages;
+        self.fault_times = fault_times;
     }
 
     /// Shows the owners that have elected themselves. Only their own nodes can report them.
@@ -335,16 +343,21 @@ impl ClusterHealth {
     }
 
     /// A node is impaired if a write takes longer than `unresponsive`.
+    pub(super) fn impaired(&self, unresponsive: Duration) -> BTreeSet<NodeId> {
+        let unwritable = self.reports.iter().filter(|(_, report)| !report.can_write(unresponsive));
+        let unreachable = self.failed_probes.keys().filter(|node| self.is_unreachable(**node));
+        unwritable.map(|(node, _)| node).chain(unreachable).copied().collect()
+    }
+
     pub(crate) fn conditions(&self, unresponsive: Duration) -> Conditions {
         let nodes = |is: &dyn Fn(&HealthReport) -> bool| {
             self.reports.iter().filter(|(_, report)| is(report)).map(|(node, _)| *node).collect()
         };
-        let mut impaired: BTreeSet<_> = nodes(&|it| !it.can_write(unresponsive));
-        impaired.extend(self.failed_probes.keys().filter(|node| self.is_unreachable(**node)));
         Conditions {
-            impaired,
+            impaired: self.impaired(unresponsive),
             unreachable_by_clients: nodes(&|it| it.is_client_port_blocked),
             outages: self.outages.clone(),
+            fault_times: Arc::clone(&self.fault_times),
             short_of_space: nodes(&|it| it.disk != DiskCondition::Good),
             capacity: self
                 .reports

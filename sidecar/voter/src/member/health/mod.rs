@@ -7,6 +7,7 @@ mod board;
 mod cluster_health;
 mod cluster_time;
 mod deletions;
+mod fault_times;
 mod findings;
 mod outages;
 mod placement_findings;
@@ -25,10 +26,11 @@ pub(crate) use self::board::HealthBoard;
 use self::board::Received;
 pub use self::cluster_health::ClusterHealth;
 pub use self::cluster_health::{ReplicaCopy, ReplicaState, ReplicaStatus};
+pub(crate) use self::fault_times::{Fault, FaultTimes, offline_replicas};
 pub(crate) use self::outages::Outage;
 pub use self::tolerance::Tolerance;
 use palisade_sidecar_metadata::millis::millis;
-use palisade_sidecar_metadata::state::{Duty, NodeId};
+use palisade_sidecar_metadata::state::{Duty, NodeId, View};
 use palisade_sidecar_metadata::status::Finding;
 use palisade_sidecar_metadata::wire::hello::Hello;
 use palisade_sidecar_metadata::wire::session::health::{HealthAnswer, HealthReport};
@@ -59,9 +61,27 @@ impl MetadataRole {
             let received = Received { report, incarnation, wall_ms, at, is_closed: false };
             voter.health_reports.post(node, received.clone(), voter.report_fresh_for());
             deleted = voter.health_reports.deletions.answer(node.id, &received.report);
+            self.sample_faults(&view, &received.report);
         }
         let time_ms = voter.cluster_time_ms(Some((hello.name.as_str(), wall_ms)));
         HealthAnswer { time_ms, deleted }
+    }
+
+    /// Counts the time of the present faults. In a healthy cluster, this examines only `report`.
+    fn sample_faults(&self, view: &View, report: &HealthReport) {
+        let board = &self.voter.health_reports;
+        let unresponsive = self.timings().unresponsive();
+        let times = board.fault_times();
+        let may_have_faults = !times.is_empty()
+            || !report.can_write(unresponsive)
+            || !report.unreached_by.is_empty()
+            || report.probes.values().any(|is_reached| !is_reached)
+            || view.failed_copies().next().is_some();
+        if may_have_faults && times.is_due(Instant::now()) {
+            let impaired = self.health().impaired(unresponsive).into_iter().map(Fault::Impaired);
+            let offline = offline_replicas(view).map(|(node, id)| Fault::Offline(node, id));
+            board.sample_faults(impaired.chain(offline));
+        }
     }
 
     /// Records that a node has closed the connection on which `report` was its last report.
@@ -111,7 +131,7 @@ impl VoterContext {
         for (node, outage) in &mut outages {
             outage.is_unheard = !reports.get(node).is_some_and(|last| last.is_current(fresh_for));
         }
-        health.note_outages(outages);
+        health.note_outages(outages, self.health_reports.fault_times());
         // A leader declares silent nodes gone. Without a leader, only this voter's own contacts
         // count.
         let is_led = self.leader().is_some();

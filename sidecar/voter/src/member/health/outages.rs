@@ -8,7 +8,7 @@ use palisade_sidecar_metadata::state::NodeId;
 use tokio::time::Instant;
 
 /// A node's outage ends when it has been in service for this long.
-const STABLE_AFTER: Duration = Duration::from_mins(10);
+pub(super) const STABLE_AFTER: Duration = Duration::from_mins(10);
 
 /// A node keeps crashing once it has crashed so often in one outage.
 const CRASHES_MIN: u32 = 3;

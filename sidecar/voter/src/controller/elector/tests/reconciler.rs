@@ -221,6 +221,41 @@ fn new_leader_waits_for_a_long_gone_node_only_if_it_reports() {
 }
 
 #[test]
+fn new_leader_does_not_wait_again_for_an_impaired_node_or_an_offline_replica() {
+    use crate::member::{Fault, FaultTimes};
+
+    for is_impaired in [true, false] {
+        let mut cluster = Cluster::located("a b c d");
+        cluster.create(1, 3).unwrap();
+        let id = cluster.id(0);
+        let partition = cluster.partition(0);
+        let mut members = partition.descriptor.replica_set.iter().map(|member| member.0);
+        let node = members.find(|node| partition.owner() != Some(*node)).unwrap();
+        let fault = if is_impaired {
+            cluster.conditions.impaired.insert(node);
+            Fault::Impaired(node)
+        } else {
+            let incarnation = cluster.view.node(node).unwrap().incarnation;
+            let failed = vec![(id, ReplicaFault::Missing)];
+            let told = CopiesTold { node, incarnation, failed, well: Vec::new() };
+            cluster.apply(Command::NoteCopies(vec![told]));
+            Fault::Offline(node, id)
+        };
+        cluster.settle();
+        assert_eq!(cluster.view.replica_count(node), 1);
+        let mut times = FaultTimes::default();
+        let began = tokio::time::Instant::now();
+        times.sample([fault], began);
+        times.sample([fault], began + Duration::from_hours(1));
+
+        cluster.conditions.fault_times = times.into();
+        cluster.settle();
+
+        assert_eq!(cluster.view.replica_count(node), 0, "{fault:?}");
+    }
+}
+
+#[test]
 fn partition_keeps_the_replicas_that_an_operator_has_named() {
     let mut cluster = Cluster::located("a b c d e");
     cluster.create(1, 3).unwrap();
