@@ -630,7 +630,8 @@ impl Partition {
     }
 
     /// Returns the offset of the first record whose client [timestamp](crate::Record::timestamp) is
-    /// at least `time`. Timestamps need not increase. Damaged records are skipped.
+    /// at least `time`. Timestamps need not increase. The search ends at damaged records that may
+    /// match, so that a read from the result reports them.
     ///
     /// An index on disk leads to the batch if the timestamps keep pace with the append times, and
     /// otherwise to a span of 4 MiB, or about 1/100 of a longer log. The index lacks the records of
@@ -647,8 +648,8 @@ impl Partition {
     /// Returns the offset of the first record that was appended at or after `time`, or the
     /// committed end if there is none.
     ///
-    /// The search uses the server's append time. Damaged records have no known time and are
-    /// skipped, so the result may be the end of a damaged range.
+    /// The search uses the server's append time. It ends at damaged records that may match, so that
+    /// a read from the result reports them.
     ///
     /// # Errors
     ///

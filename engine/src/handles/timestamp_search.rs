@@ -71,7 +71,10 @@ async fn scan(
                 }
                 batch.next_offset()
             }
-            Some(Err(ReadError::Corrupt { offsets, .. })) if offsets.end > candidate => offsets.end,
+            Some(Err(ReadError::Corrupt { offsets, .. })) if offsets.end > candidate => {
+                // Any of these records may be the first that matches.
+                return Ok(Some(offsets.start.max(candidate)));
+            }
             Some(Err(error)) => return Err(error),
         };
     }

@@ -209,6 +209,33 @@ fn l4_flipped_bit_is_reported_and_other_records_stay_readable() {
     flipped_bit_is_reported(&RealWorld::new(TARGET), 230);
 }
 
+#[test]
+fn search_by_time_ends_at_the_damaged_record_that_it_looks_for() {
+    let world = SimulatedWorld::new(4);
+    let engine = world.open();
+    let partition = world.partition(&engine);
+    let mut times = Vec::new();
+    for number in 1..=8 {
+        let options = AppendOptions { client_time: WallTime(number), ..AppendOptions::default() };
+        let append = partition.append(batch(&["record".into()]), options);
+        times.push(world.run(append).expect("no fault occurs").append_time);
+    }
+    world.close(engine);
+    assert!(times.is_sorted_by(|earlier, later| earlier < later), "{times:?}");
+    let segment = only_segment(&world);
+    let fourth = segment.groups.iter().find(|group| group.offsets.end == 4).expect("four batches");
+
+    world.flip(&segment.path, fourth.filled_end - 1, 0x10);
+
+    let engine = world.open();
+    let partition = world.partition(&engine);
+    let at_time = |time| world.run(partition.offset_at(time)).expect("the search succeeds");
+    assert_eq!([times[2], times[3], times[5]].map(at_time), [2, 3, 5].map(Offset));
+    let at_timestamp = world.run(partition.offset_at_timestamp(WallTime(4)));
+    assert_eq!(at_timestamp.expect("the search succeeds"), Some(Offset(3)));
+    world.close(engine);
+}
+
 /// Finds every file that contains these groups, wherever it has been moved.
 fn holders_of(world: &impl World, groups: &[u8]) -> Vec<PathBuf> {
     let holds = |path: &PathBuf| {

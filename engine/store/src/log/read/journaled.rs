@@ -87,10 +87,12 @@ fn find_runs(log: &StoredLog, offsets: Range<Offset>, bytes_max: usize) -> Vec<(
 pub(super) enum TimeSearch {
     Found(Offset),
     ContinueAt(Offset),
+    /// These records cannot be read. The search continues after them.
+    Damaged(Range<Offset>),
 }
 
 /// Looks for the first batch of `offsets` that was appended at or after `time`. The first offset
-/// must be read from the journal. Damaged records are skipped.
+/// must be read from the journal.
 pub(super) async fn find_journaled_time(
     log: &StoredLog,
     offsets: Range<Offset>,
@@ -113,7 +115,7 @@ pub(super) async fn find_journaled_time(
             }))
         }
         Ok(None) => Ok(TimeSearch::ContinueAt(offsets.start)),
-        Err(ReadError::Corrupt { offsets, .. }) => Ok(TimeSearch::ContinueAt(offsets.end)),
+        Err(ReadError::Corrupt { offsets, .. }) => Ok(TimeSearch::Damaged(offsets)),
         Err(error) => Err(error),
     }
 }

@@ -159,14 +159,15 @@ impl StoredLog {
     }
 
     /// Finds the first record of a packed segment from `from` on that was appended at or after
-    /// `time`. Damaged records are skipped.
+    /// `time`. Damaged records are passed to `skipped`.
     pub(crate) async fn find_packed_time(
         self: &Rc<Self>,
         segment: &ClosedSegment,
         from: Offset,
         time: WallTime,
+        mut skipped: impl FnMut(Range<Offset>),
     ) -> Result<Option<Offset>, ReadError> {
-        let skipped = {
+        let start = {
             let read = read_of(segment, from..segment.end_offset, 1);
             let _permit = self.store.env.gate.acquire(SEARCH_BYTES, ReadPriority::Demand).await;
             match self.locate_time(&read, time).await {
@@ -177,7 +178,7 @@ impl StoredLog {
                 found => Ok(found),
             }
         };
-        let mut next = skipped.map_err(|error| self.packed_read_failed(segment, from, error))?;
+        let mut next = start.map_err(|error| self.packed_read_failed(segment, from, error))?;
         while let Some(from) = next.filter(|next| *next < segment.end_offset) {
             let offsets = from..segment.end_offset;
             next = match self
@@ -190,7 +191,10 @@ impl StoredLog {
                         None => Some(next),
                     }
                 }
-                Err(SegmentReadError::Corrupt { offsets, .. }) => Some(offsets.end),
+                Err(SegmentReadError::Corrupt { offsets, .. }) => {
+                    skipped(offsets.clone());
+                    Some(offsets.end)
+                }
                 Err(error) => return Err(self.packed_read_failed(segment, from, error)),
             };
         }

@@ -273,7 +273,7 @@ impl<D: Disk> SegmentReader<D> {
     }
 
     /// Finds the first record appended at or after `time`, scanning from `cursor`. Returns `None`
-    /// if there is none before `end`. Corrupt ranges have no timestamp and are skipped.
+    /// if there is none before `end`. Corrupt ranges have no time, and are passed to `skipped`.
     ///
     /// # Errors
     ///
@@ -283,6 +283,7 @@ impl<D: Disk> SegmentReader<D> {
         time: WallTime,
         cursor: SegmentCursor,
         end: SegmentEnd,
+        mut skipped: impl FnMut(Range<Offset>),
     ) -> Result<Option<Offset>, SegmentReadError> {
         let bytes_max = READ_BYTES_MIN;
         let from = cursor.offset;
@@ -303,6 +304,7 @@ impl<D: Disk> SegmentReader<D> {
                 }
                 Err(SegmentReadError::Corrupt { offsets, .. }) if offsets.end > read.from => {
                     read.from = offsets.end;
+                    skipped(offsets);
                 }
                 Err(SegmentReadError::Corrupt { .. }) => return Ok(None),
                 Err(error) => return Err(error),

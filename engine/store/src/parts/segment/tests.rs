@@ -416,7 +416,7 @@ fn time_is_found_exactly() {
         let first = SegmentCursor::first(Offset(100));
         let cursor = segment.writer.index().locate_time(time).map_or(first, Into::into);
         let find = segment.reader();
-        segment.runtime.block_on(find.offset_at(time, cursor, segment.end())).unwrap()
+        segment.runtime.block_on(find.offset_at(time, cursor, segment.end(), drop)).unwrap()
     };
 
     // A batch's time is 1,000,000 above its base offset.
@@ -435,8 +435,9 @@ fn time_is_found_in_a_group_that_is_larger_than_any_free_extent() {
     let mut pinned: Vec<_> = std::iter::from_fn(|| arena.allocate(64 << 10)).collect();
     let reader = segment.reader();
     let first = SegmentCursor::first(Offset(100));
-    let find =
-        || segment.runtime.block_on(reader.offset_at(WallTime(1_000_900), first, segment.end()));
+    let find = || {
+        segment.runtime.block_on(reader.offset_at(WallTime(1_000_900), first, segment.end(), drop))
+    };
     assert!(matches!(find(), Err(super::SegmentReadError::ArenaFull { .. })));
 
     pinned.pop();
