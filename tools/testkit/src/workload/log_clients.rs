@@ -1,7 +1,9 @@
 //! The clients of one partition. One writer follows the owner. Each broker also has a reader and
-//! two writers that stay with it, so an old and a new owner both have waiting clients.
+//! two writers that stay with it, so an old and a new owner both have waiting clients. An old
+//! owner is also asked for the records that follow its last acknowledgement.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::rc::Rc;
 use std::time::Duration;
@@ -33,6 +35,8 @@ pub(super) struct LogClients {
     history: RefCell<History>,
     /// The acknowledgement of the record that was sent last, and when that was.
     served: Cell<Option<(Answer, Duration)>>,
+    /// The offset after the last record that each broker has acknowledged.
+    acknowledged_ends: RefCell<BTreeMap<Member, u64>>,
     /// Why each broker has not acknowledged the last append of the writer that follows the owner.
     append_errors: RefCell<Vec<String>>,
 }
@@ -45,6 +49,7 @@ impl LogClients {
             index,
             history: RefCell::default(),
             served: Cell::new(None),
+            acknowledged_ends: RefCell::default(),
             append_errors,
         }
     }
@@ -56,7 +61,12 @@ impl LogClients {
     /// Runs until it is dropped.
     pub(super) async fn run(&self) {
         let at_brokers = (1..=self.shared.settings.nodes).map(Member::Node).map(async |broker| {
-            tokio::join!(self.read_at(broker), self.pipeline_at(broker), self.write_at(broker));
+            tokio::join!(
+                self.read_at(broker),
+                self.read_after_ownership(broker),
+                self.pipeline_at(broker),
+                self.write_at(broker),
+            );
         });
         tokio::join!(self.follow_owner(), join_all(at_brokers));
     }
@@ -193,6 +203,7 @@ impl LogClients {
             self.history.borrow_mut().end_append(name, last, self.answer(broker));
             if let Outcome::Acknowledged(offset) = last {
                 self.shared.report.lock().acknowledged += 1;
+                self.acknowledged_ends.borrow_mut().insert(broker, offset.saturating_add(1));
                 self.note_owner(broker, offset, sent_at);
             }
         }
@@ -205,16 +216,42 @@ impl LogClients {
         loop {
             let back = if fastrand::u8(..8) == 0 { fastrand::u64(..=REREAD_MAX) } else { 0 };
             let from = next.saturating_sub(back);
-            let due = self.history.borrow().latest();
-            let due = due.filter(|_| !self.shared.settings.allows_stale_reads);
-            let Ok(records) = connection.read(broker, from).await else {
+            let Ok(end) = self.read(&mut connection, broker, from).await else {
                 self.shared.pace.at_least(SLOW_PAUSE).wait().await;
                 continue;
             };
-            self.history.borrow_mut().end_read(from, &records, self.answer(broker), due);
-            next = next.max(from + records.len() as u64);
+            next = next.max(end);
             self.shared.pace.wait().await;
         }
+    }
+
+    /// Reads at the offset at which an old owner believes that the log ends. The broker's other
+    /// reader rarely gets there, because it waits in a read that the old owner cannot confirm.
+    async fn read_after_ownership(&self, broker: Member) {
+        let mut connection = self.connect(1);
+        loop {
+            sleep(PAUSE).await;
+            let end = self.acknowledged_ends.borrow().get(&broker).copied();
+            if let Some(end) = end.filter(|_| self.owner() != Some(broker.number())) {
+                // The history has the records, and a refusal is correct.
+                drop(self.read(&mut connection, broker, end).await);
+                self.shared.pace.at_least(SLOW_PAUSE).wait().await;
+            }
+        }
+    }
+
+    /// Records one read in the history, and returns the offset after its records.
+    async fn read(
+        &self,
+        connection: &mut Connection,
+        broker: Member,
+        from: u64,
+    ) -> Result<u64, Error> {
+        let due = self.history.borrow().latest();
+        let due = due.filter(|_| !self.shared.settings.allows_stale_reads);
+        let records = connection.read(broker, from).await?;
+        self.history.borrow_mut().end_read(from, &records, self.answer(broker), due);
+        Ok(from.saturating_add(records.len() as u64))
     }
 
     fn connect(&self, timeouts: u32) -> Connection {

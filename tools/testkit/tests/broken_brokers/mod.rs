@@ -9,7 +9,7 @@ use futures_util::future::try_join_all;
 use palisade_sidecar::types::Policy;
 use palisade_sidecar::{NodeAgent, NodeConfig};
 use palisade_test_host::sweep::Sweep;
-use palisade_testkit::{Check, Error, Failure, Simulation};
+use palisade_testkit::{Check, Error, Failure, Fault, Simulation};
 
 use self::log::BrokenLog;
 use self::mistake::Mistake;
@@ -58,6 +58,22 @@ fn each_mistake_is_caught_within_100_seeds_and_half_of_them_within_10() {
 }
 
 #[test]
+fn cached_end_of_an_isolated_owner_is_caught_in_every_seed() {
+    let simulation = simulation(Mistake::ReadsEndFromCache).script(async |cluster| {
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        cluster.inject(Fault::Isolation, cluster.owner()).await;
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        Ok(())
+    });
+
+    for seed in 0..5 {
+        let violations = simulation.run_seed(seed).violations;
+        let first = violations.first().unwrap_or_else(|| panic!("seed {seed} has passed"));
+        assert!(first.to_string().contains("a stale read"), "seed {seed}: {first}");
+    }
+}
+
+#[test]
 fn broker_without_a_mistake_passes_on_two_partitions() {
     let seeds = Sweep::chosen().seeds(0..6);
     simulation(Mistake::None).partitions(2, PipelinedClient).run(seeds).unwrap();
@@ -79,20 +95,16 @@ fn failure_is_shrunk_and_names_the_wrong_answer_and_the_replay() {
     assert!(text.contains(&format!("PALISADE_SIMULATION_SEED={} cargo test", failure.report.seed)));
 }
 
-/// Prints the table of `docs/TESTKIT.md`.
+/// A mistake that few seeds show can slip through the test above after any change of timing.
 #[test]
 #[ignore = "it measures the kit, and takes minutes"]
-fn seeds_and_faults_that_each_mistake_takes() {
+fn share_of_seeds_that_catch_each_mistake() {
+    let chosen = std::env::var("MISTAKE").unwrap_or_default();
     for (mistake, _) in Mistake::ALL {
-        let Err(Failure { report, .. }) = simulation(mistake).run(0..100) else {
-            println!("{mistake:?}: not caught");
-            continue;
-        };
-        let faults: u64 = report.faults.values().sum();
-        println!(
-            "{mistake:?}: {} seeds, {faults} faults; {}",
-            report.seed + 1,
-            report.violations[0]
-        );
+        if format!("{mistake:?}").contains(&chosen) {
+            let simulation = simulation(mistake);
+            let caught = (0..50).filter(|seed| !simulation.run_seed(*seed).violations.is_empty());
+            println!("{mistake:?}: {} of 50 seeds", caught.count());
+        }
     }
 }
