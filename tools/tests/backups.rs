@@ -118,6 +118,8 @@ fn restored_metadata_deletes_nothing_and_adopts_a_newer_stream() {
     run(&cluster, "produce limited --partition 1", "c\n");
     run(&cluster, "stream create late --replicas 3", "");
     run(&cluster, "produce late", "a\nb\n");
+    run(&cluster, "stream create narrow --replicas 1", "");
+    run(&cluster, "produce narrow", "d\n");
     let archive = scratch.path().join("archive");
     run(&cluster, &format!("backup create {} --stream late", archive.display()), "");
     for object in fs::read_dir(archive.join("batches")).unwrap().map(|it| it.unwrap().path()) {
@@ -154,6 +156,17 @@ fn restored_metadata_deletes_nothing_and_adopts_a_newer_stream() {
     run(&cluster, "stream adopt limited", "");
     assert_eq!(run(&cluster, "consume limited --partition 1", ""), "c\n");
     assert_eq!(run(&cluster, "consume late --group g --max 1", ""), "b\n");
+    run(&cluster, "stream adopt narrow", "");
+    for stream in ["late", "late.__groups", "narrow"] {
+        assert_eq!(
+            cluster.get("v1", &format!("/v1/streams/{stream}")).json["policy"],
+            "self-elect"
+        );
+        cluster.until("it has the default replicas", || {
+            partition(&cluster, "v1", stream)["replicas"][2].is_string()
+        });
+    }
+    assert_eq!(run(&cluster, "consume narrow", ""), "d\n");
     run(&cluster, "stream adopt half", "");
     until_found(&cluster, "restore_unfinished");
     assert_ne!(attempt(&cluster, "consume half --deadline 2s", "").0, 0);

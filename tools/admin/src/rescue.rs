@@ -65,8 +65,8 @@ pub(crate) async fn adopt(args: &StreamAdoptArgs, json: bool) -> anyhow::Result<
         return Ok(outcome);
     }
     eprintln!(
-        "warning: the settings of {} were lost with the metadata; set its policy, retention and \
-         compaction again with `palisade stream set`",
+        "warning: the settings of {} were lost with the metadata. It has the default replicas \
+         and policy, no retention and no compaction; change them with `palisade stream set`",
         args.name
     );
     if is_restoring {
@@ -80,7 +80,8 @@ pub(crate) async fn adopt(args: &StreamAdoptArgs, json: bool) -> anyhow::Result<
         let answer =
             propose(SafeguardChange::Adopt(only.clone()), None, args.change.dry_run, admin).await?;
         if !matches!(answer, AdminAnswer::Admitted { .. }) {
-            eprintln!("warning: its consumer groups were not adopted; try that with {groups}");
+            eprintln!("palisade: its consumer groups were not adopted; try that with {groups}");
+            return Ok(Outcome::Failed);
         }
     }
     Ok(outcome)

@@ -6,8 +6,8 @@ use super::apply_tests::{Log, alter, create, register};
 use super::{
     Adoption, AlterStream, Command, CompactionConfig, Configuration, CreateStream, Creation,
     DirectoryCommand, DirectoryHistory, Labelled, NewStream, NodeId, OperationId, Outcome,
-    PartitionId, PausedRetention, QueueConfig, Recovery, ReplicationChange, SafeguardChange,
-    SafeguardCommand, SetChange, SetStep, StreamChange, StreamSettings, View,
+    PartitionId, PausedRetention, Policy, QueueConfig, Recovery, ReplicationChange,
+    SafeguardChange, SafeguardCommand, SetChange, SetStep, StreamChange, StreamSettings, View,
 };
 
 /// A cluster with the nodes `a`, `b` and `c`, in layout 8 or 9.
@@ -180,6 +180,25 @@ fn adopted_stream_has_no_owner_until_its_replicas_have_reported() {
     let view = &cluster.0.view;
     assert!(view.partitions().all(|(.., it)| it.owner().is_none() && it.must_ask.is_some()));
     assert_eq!(View::decode(&view.encode()).unwrap(), *view);
+}
+
+#[test]
+fn adopted_stream_gets_the_default_replicas_and_policy_once_that_layout_is_in_force() {
+    let mut cluster = Cluster::new(true);
+    let adopt = |cluster: &mut Cluster, uuid, is_restoring| {
+        let uuid = Uuid::from_u128(uuid);
+        let replicas = vec![(NodeId(1), vec![0])];
+        let adoption = Adoption { uuid, name: uuid.to_string(), replicas, is_restoring };
+        assert_eq!(cluster.safeguard(SafeguardChange::Adopt(adoption)), "done");
+        let stream = cluster.0.view.stream(uuid).unwrap();
+        (stream.replicas, stream.ack_quorum, stream.policy)
+    };
+
+    assert_eq!(adopt(&mut cluster, 7, false), (1, 1, Policy::ServeSettled));
+    cluster.safeguard(SafeguardChange::BeginDefaults);
+
+    assert_eq!(adopt(&mut cluster, 8, false), (3, 2, Policy::SelfElect));
+    assert_eq!(adopt(&mut cluster, 9, true), (1, 1, Policy::ServeSettled));
 }
 
 #[test]

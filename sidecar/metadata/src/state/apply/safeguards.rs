@@ -10,9 +10,9 @@ use super::streams::{check_replica_count, check_shape};
 use crate::state::replication::majority_of;
 use crate::state::safeguards::{Adoption, SafeguardChange, SafeguardCommand};
 use crate::state::{
-    CreateStream, Done, Epoch, GROUPS_SUFFIX, LabelChange, LabelTarget, Labelled, NodeId, Outcome,
-    PartitionId, Policy, RESTORING_LABEL, Reason, Refusal, Stream, StreamKind, StreamRole,
-    StreamSettings, TRANSACTIONS_STREAM, View, codec,
+    AUTOMATIC_POLICY_LABEL, CreateStream, Done, Epoch, GROUPS_SUFFIX, LabelChange, LabelTarget,
+    Labelled, NodeId, Outcome, PartitionId, Policy, REPLICAS_TARGET_LABEL, RESTORING_LABEL, Reason,
+    Refusal, Stream, StreamKind, StreamRole, StreamSettings, TRANSACTIONS_STREAM, View, codec,
 };
 
 /// Closes a stream, and matches the checksums of no backup.
@@ -126,10 +126,14 @@ impl View {
                 create.kind = StreamKind::Queue;
                 self.queues.get_or_insert_default().insert(*uuid, Arc::default());
             }
+            let mut labels = self.give_defaults(*uuid, &mut create);
             self.insert_stream_as(*uuid, &create, partitions);
             if *is_restoring {
-                let label = (RESTORING_LABEL.to_owned(), MARK_OF_UNKNOWN_BACKUP.to_owned());
-                self.labels.get_or_insert_default().set(Labelled::Stream(*uuid), [label].into());
+                labels.insert(RESTORING_LABEL.to_owned(), MARK_OF_UNKNOWN_BACKUP.to_owned());
+            }
+            if !labels.is_empty() {
+                self.labels.get_or_insert_default().set(Labelled::Stream(*uuid), labels);
+                self.fit_stream(*uuid);
             }
         }
         for &index in sets.keys() {
@@ -139,6 +143,32 @@ impl View {
             self.begin_term(id, next, Reason::MetadataRecovered, None);
         }
         Ok(Done::StreamCreated { stream: *uuid })
+    }
+
+    /// Lets an adopted stream follow the hosts as a new one does, and returns the labels for that.
+    /// It gets no default retention, which could delete its records.
+    fn give_defaults(&self, uuid: Uuid, create: &mut CreateStream) -> BTreeMap<String, String> {
+        let mut labels = BTreeMap::new();
+        if !self.has_defaults() {
+            return labels;
+        }
+        if StreamRole::of(uuid.as_u128()) == StreamRole::Groups {
+            let grouped = create.name.strip_suffix(GROUPS_SUFFIX);
+            if let Some(stream) = grouped.and_then(|name| self.stream_by_name(name)) {
+                create.replicas = stream.replicas;
+                create.ack_quorum = stream.ack_quorum;
+                create.policy = stream.policy;
+            }
+            return labels;
+        }
+        let defaults = self.stream_defaults();
+        labels.insert(REPLICAS_TARGET_LABEL.to_owned(), defaults.replicas_target.to_string());
+        if defaults.policy == Policy::SelfElect {
+            labels.insert(AUTOMATIC_POLICY_LABEL.to_owned(), String::new());
+        } else {
+            create.policy = defaults.policy;
+        }
+        labels
     }
 
     fn check_adoption(&self, uuid: Uuid, create: &CreateStream) -> Result<(), Refusal> {
