@@ -56,9 +56,9 @@ pub struct AppendOptions {
     pub producer: Producer,
     /// Set this when the batch has never been sent before.
     ///
-    /// It matters for a producer's first batch: a log that has evicted producers cannot tell a new
-    /// producer from an evicted one that retries.
-    /// It rejects the batch unless this is set.
+    /// The log then never takes the batch for a retry, and rejects it if its sequence number is in
+    /// use. A log that has evicted producers also needs this on a producer's first batch, because
+    /// it cannot tell a new producer from an evicted one that retries.
     pub is_first_try: bool,
 }
 

@@ -152,7 +152,8 @@ impl Sequencer {
                     return Err(SequenceError::ProducerForgotten { below });
                 }
             }
-            Verdict::Repeated(first) if first.records != records => {
+            // A batch that was never sent cannot be in the log, so another sender has its sequence.
+            Verdict::Repeated(first) if first.records != records || options.is_first_try => {
                 let sequence = first.producer.sequence;
                 let records = first.records;
                 return Err(SequenceError::SequenceReused { sequence, records });
@@ -436,6 +437,10 @@ mod tests {
         assert_eq!(first.base_offset, Offset(20));
         assert!(matches!(
             sequencer.check_batch(4, &terms(options(0))),
+            Err(SequenceError::SequenceReused { .. })
+        ));
+        assert!(matches!(
+            sequencer.check_batch(3, &terms(AppendOptions { is_first_try: true, ..options(0) })),
             Err(SequenceError::SequenceReused { .. })
         ));
         assert!(matches!(

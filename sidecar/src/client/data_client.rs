@@ -47,8 +47,9 @@ pub struct AppendOptions {
     /// then retries until it gets an answer. [`ProducerClient`](super::ProducerClient) fills this
     /// in.
     pub producer: Option<Producer>,
-    /// Whether the batch has never been sent before. It matters for a producer epoch's first batch,
-    /// because a log that has [evicted producer state](DataError::ProducerForgotten) cannot tell.
+    /// Whether the batch has never been sent before, so that the log must not take it for a retry.
+    /// A log that has [evicted producer state](DataError::ProducerForgotten) needs this on a
+    /// producer epoch's first batch.
     pub is_first_try: bool,
 }
 

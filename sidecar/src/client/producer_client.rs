@@ -53,7 +53,7 @@ pub struct ProducerClient {
     stream: String,
     partition: u32,
     next: Producer,
-    /// Whether nothing was ever sent with this producer id and epoch.
+    /// Whether only this client sends the batches from its first sequence number on.
     is_new: bool,
     /// Whether the caller chose the producer id, and therefore also assigns the epochs.
     is_named: bool,
@@ -102,10 +102,12 @@ impl ProducerClient {
         }
     }
 
-    /// Declares that nothing was ever sent with this producer id and epoch.
+    /// Declares that none of the following batches was ever sent with this producer id and epoch.
     ///
-    /// A log that has evicted producer state accepts a first batch only with this declaration,
-    /// because it cannot tell whether it already has that batch.
+    /// If another process uses one of their sequence numbers first, the append fails with
+    /// [`ClientError::RunOver`], and does not count as a retry. A log that has evicted producer
+    /// state accepts a first batch only with this declaration, because it cannot tell whether it
+    /// already has that batch.
     #[must_use]
     pub fn never_sent(self) -> ProducerClient {
         ProducerClient { is_new: true, ..self }
@@ -170,7 +172,7 @@ impl ProducerClient {
         options: AppendOptions,
     ) -> Result<PendingAppend, ClientError> {
         let producer = Some(Producer { sequence: self.next.sequence + ahead, ..self.next });
-        let options = AppendOptions { producer, is_first_try: false, ..options };
+        let options = AppendOptions { producer, is_first_try: self.is_new, ..options };
         self.client.submit(&self.stream, self.partition, batch, options).await
     }
 
@@ -204,7 +206,7 @@ impl ProducerClient {
                 self.begin_epoch();
             }
             let producer = self.next;
-            let is_first_try = self.is_new && producer.sequence == 0;
+            let is_first_try = self.is_new && earlier.unknown.is_none();
             let options = AppendOptions { producer: Some(producer), is_first_try, ..options };
             // The outcome stays unknown if this future is dropped.
             self.is_outcome_unknown = true;

@@ -310,7 +310,7 @@ async fn grow(args: &StreamGrowArgs, json: bool) -> anyhow::Result<Outcome> {
         eprintln!(
             "warning: most keys now hash to a different partition. A key's new records are not \
              ordered after its old ones, and input that is resent with the same --producer is \
-             appended twice. `palisade produce --partitions {before}` keeps the previous mapping."
+             refused. `palisade produce --partitions {before}` keeps the previous mapping."
         );
     }
     Ok(outcome)

@@ -107,6 +107,43 @@ fn producers_find_the_cluster_again_after_every_node_has_moved() {
     assert_eq!(consumed(&cluster, ""), "before\nbefore\nafter\nafter\n");
 }
 
+/// The slow run has compared its input with the log before the other run appends.
+#[test]
+fn batch_whose_sequence_a_concurrent_run_has_taken_fails_the_run() {
+    let cluster = Cluster::formed(1, 1);
+    done(&cluster, "stream create s --partitions 2", "");
+    let flags = " --producer 7 --batch 1";
+    let mut slow = Producer::start(&cluster, flags);
+    ["a", "b", "c"].iter().for_each(|line| slow.send(line));
+    cluster.until("it has produced", || consumed(&cluster, "").lines().count() == 3);
+    done(&cluster, &format!("produce s --deadline 60s{flags}"), "a\nb\nc\nfast\n");
+
+    slow.send("slow");
+
+    let output = slow.0.take().unwrap().wait_with_output().unwrap();
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!((output.status.code(), &report["records"]), (Some(1), &3.into()), "{output:?}");
+    assert!(report["error"].as_str().unwrap().contains("different batches"), "{report}");
+    assert!(!consumed(&cluster, "").contains("slow"));
+}
+
+#[test]
+fn named_producer_needs_the_partition_count_while_no_voter_answers() {
+    let mut cluster = Cluster::formed(1, 1);
+    done(&cluster, "stream create s --partitions 2", "");
+    let named = format!("produce s --producer 7 --nodes {}", cluster.address("n1"));
+    done(&cluster, &format!("{named} --batch 1 --deadline 60s"), "a\nb\n");
+    cluster.kill("v1");
+
+    let refused = output_of(command(&cluster, &format!("{named} --batch 1")), "a\nb\n");
+
+    assert_eq!(refused.status.code(), Some(3), "{refused:?}");
+    assert!(stderr_of(&refused).contains("--partitions"), "{refused:?}");
+    let counted = format!("{named} --batch 1 --partitions 2 --deadline 60s --json");
+    let report: Value = serde_json::from_str(&done(&cluster, &counted, "a\nb\nc\n")).unwrap();
+    assert_eq!([&report["repeated"], &report["records"]], [2, 1], "{report}");
+}
+
 #[test]
 fn producers_of_a_fail_closed_stream_wait_for_the_majority() {
     let mut cluster = Cluster::formed(1, 1);

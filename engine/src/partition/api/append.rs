@@ -121,7 +121,8 @@ pub enum AppendError {
         got: u64,
     },
     /// The producer has already used this sequence number for a batch with a different number of
-    /// records. This batch was not appended.
+    /// records, or this batch is a [first try](crate::AppendOptions::is_first_try). It was not
+    /// appended.
     #[error("sequence {sequence} was already used for a batch of {records} records")]
     SequenceReused {
         /// The reused sequence number.

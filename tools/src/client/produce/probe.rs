@@ -59,6 +59,12 @@ impl Probe {
         }
     }
 
+    /// Fails with `ProducerForgotten` if the partition may have had batches of this producer, and
+    /// has evicted it.
+    pub(super) async fn check_not_forgotten(&self, name: ProducerName) -> Result<(), ClientError> {
+        self.offset_of(Producer { id: name.id, epoch: name.run, sequence: 0 }, 1).await.map(drop)
+    }
+
     /// Returns whether the stream refuses records without a key, as a compacted one does.
     pub(super) async fn needs_keys(&self) -> Result<bool, ClientError> {
         let mut keyless = RecordBatch::builder(0);

@@ -1,12 +1,11 @@
 //! Recognises the input that an earlier run with the same `--producer` has stored.
 //!
-//! The log takes any batch with a known sequence number for a duplicate. So the input must begin
-//! with all the batches that the producer's epoch has in the log, and no other batch is sent until
-//! those have been read back and compared.
+//! The log does not compare the content of batches. So the input must begin with all the batches
+//! that the producer's epoch has in the log, and no other batch is sent until those have been read
+//! back and compared.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use palisade_cli::{ProduceArgs, ProducerName};
@@ -15,7 +14,6 @@ use palisade_sidecar::client::{
     ClientError, DataClient, DataError, Producer, RecordBatch, TransferClient,
 };
 use tokio::sync::mpsc::Receiver;
-use tokio::time::timeout;
 
 use super::fingerprint::Fingerprint;
 use super::probe::Probe;
@@ -29,8 +27,6 @@ const PARTITIONS_AT_ONCE: usize = 32;
 /// batches among the stored ones is other input.
 const HELD_BYTES_MAX: usize = 2 * UNANSWERED_BYTES_MAX;
 const READ_BYTES: u32 = 1 << 20;
-/// An open transaction can hide a batch that was just acknowledged for much longer than this.
-const READ_BACK_WITHIN: Duration = Duration::from_secs(1);
 
 const DIFFERS: &str = "the input differs from it";
 
@@ -142,7 +138,13 @@ impl Resend<'_> {
     ) -> Result<Option<Fingerprint>, ClientError> {
         let stream = &self.args.stream;
         let log_start = self.client.watermarks(stream, partition).await?.log_start;
-        let log = log_of(self.client, stream, partition).await?;
+        // Unlike a read, an export names each batch's producer, and also works on a queue.
+        let log = TransferClient {
+            client: self.client.clone(),
+            stream: stream.clone(),
+            stream_id: self.client.known_stream_id(stream).await?,
+            partition,
+        };
         let mut all = Fingerprint::default();
         let mut step = records;
         while end > log_start {
@@ -210,41 +212,4 @@ struct Found {
 
 fn is_compacted(layout: RecordLayout) -> bool {
     matches!(layout, RecordLayout::Sparse | RecordLayout::Gap)
-}
-
-/// Unlike a read, an export names each batch's producer, and also works on a queue.
-async fn log_of(
-    client: &DataClient,
-    stream: &str,
-    partition: u32,
-) -> Result<TransferClient, ClientError> {
-    let stream_id = client.known_stream_id(stream).await?;
-    Ok(TransferClient { client: client.clone(), stream: stream.to_owned(), stream_id, partition })
-}
-
-/// Returns whether the log is seen to have other content at the offset at which `batch` was
-/// acknowledged. A concurrent run with the same producer has then taken its sequence number.
-pub(super) async fn is_taken(
-    client: &DataClient,
-    (stream, partition): (&str, u32),
-    offset: u64,
-    batch: &RecordBatch,
-) -> bool {
-    let compare = async {
-        let exported = log_of(client, stream, partition).await?.export(offset, 1).await?;
-        let Some(stored) = exported.batches.first() else { return Ok(false) };
-        if stored.payload() == batch.payload() || is_compacted(stored.encoding().layout) {
-            return Ok(false);
-        }
-        let sent = Fingerprint::of_input(stored.producer().sequence, batch)?;
-        Ok::<_, ClientError>(Fingerprint::of_stored(stored)? != sent)
-    };
-    match timeout(READ_BACK_WITHIN, compare).await {
-        Ok(Ok(is_taken)) => is_taken,
-        // A user who may not read must still be able to produce.
-        unread => {
-            tracing::debug!(stream, partition, ?unread, "the first batch was not read back");
-            false
-        }
-    }
 }

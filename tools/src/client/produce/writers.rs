@@ -5,7 +5,6 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::ops::ControlFlow;
-use std::pin::pin;
 use std::sync::Arc;
 
 use anyhow::Context;
@@ -19,7 +18,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use super::resend::is_taken;
+use super::probe::Probe;
 use super::totals::Totals;
 use crate::client::shared_transaction::SharedTransaction;
 
@@ -83,7 +82,7 @@ impl<'a> Writers<'a> {
     /// Makes a partition's writer continue behind the batches that an earlier run has stored.
     pub(super) fn resume(&mut self, partition: u32, stored_batches: u64) {
         let sink = Sink::Plain(self.producer(partition).starting_at(stored_batches));
-        self.idle.insert(partition, Writer { partition, sink, has_appended: false });
+        self.idle.insert(partition, Writer { partition, sink });
     }
 
     /// Passes a batch to its partition's writer. Breaks if the writers have stopped.
@@ -118,15 +117,18 @@ impl<'a> Writers<'a> {
     }
 
     fn start(&mut self, partition: u32) {
+        let may_be_forgotten =
+            self.args.producer.is_some() && !self.args.first && !self.idle.contains_key(&partition);
+        let probe = may_be_forgotten.then(|| Probe::new(&self.shared.client, self.args, partition));
         let writer = self.idle.remove(&partition).unwrap_or_else(|| {
             let sink = match &self.transaction {
                 Some(transaction) => Sink::Transaction(transaction.clone()),
                 None => Sink::Plain(self.producer(partition)),
             };
-            Writer { partition, sink, has_appended: false }
+            Writer { partition, sink }
         });
         let (queue, batches) = channel(BATCHES_WAITING_MAX);
-        self.tasks.spawn(writer.run(self.shared.clone(), batches));
+        self.tasks.spawn(writer.run(self.shared.clone(), probe, batches));
         self.queues.insert(partition, queue);
         self.running.push_back(partition);
     }
@@ -135,9 +137,10 @@ impl<'a> Writers<'a> {
         let client = self.shared.client.clone();
         let stream = &self.args.stream;
         match self.args.producer {
+            // The stored batches are skipped, so the log must not take any other for a retry. It
+            // could only match a batch of a concurrent run, whose input may differ.
             Some(ProducerName { id, run }) => {
-                let named = ProducerClient::named(client, stream, partition, id, run);
-                if self.args.first { named.never_sent() } else { named }
+                ProducerClient::named(client, stream, partition, id, run).never_sent()
             }
             None => ProducerClient::new(client, stream, partition),
         }
@@ -176,12 +179,23 @@ enum Sink {
 struct Writer {
     partition: u32,
     sink: Sink,
-    has_appended: bool,
 }
 
 impl Writer {
-    async fn run(mut self, shared: Arc<Shared>, mut queue: Receiver<(RecordBatch, Tag)>) -> Writer {
-        if let Err(error) = self.append_all(&shared, &mut queue).await {
+    /// With a `probe`, this first checks that the partition has not forgotten the named producer.
+    async fn run(
+        mut self,
+        shared: Arc<Shared>,
+        probe: Option<Probe>,
+        mut queue: Receiver<(RecordBatch, Tag)>,
+    ) -> Writer {
+        let appending = async {
+            if let Some((probe, name)) = probe.zip(shared.producer) {
+                probe.check_not_forgotten(name).await?;
+            }
+            self.append_all(&shared, &mut queue).await
+        };
+        if let Err(error) = appending.await {
             shared.totals.fail(error);
         }
         self
@@ -195,26 +209,7 @@ impl Writer {
     ) -> Result<(), ClientError> {
         let partition = self.partition;
         let batches = stream::poll_fn(|context| queue.poll_recv(context));
-        let mut batches = pin!(batches.take_until(shared.totals.stopped()));
-        if let (Sink::Plain(producer), Some(name)) = (&mut self.sink, shared.producer)
-            && !std::mem::replace(&mut self.has_appended, true)
-        {
-            let Some((batch, tag)) = batches.next().await else { return Ok(()) };
-            let mut answer = producer.append(batch.clone(), AppendOptions::default()).await;
-            let place = (shared.stream.as_str(), partition);
-            if let Ok(Appended { base_offset, .. }) = answer
-                && is_taken(&shared.client, place, base_offset, &batch).await
-            {
-                answer = Err(ClientError::RunOver { run: name.run });
-            }
-            shared.count(partition, tag.0, &answer);
-            if answer.is_err() {
-                return Ok(());
-            }
-        }
-        // A named producer begins with a request, which must not fail a run that is complete.
-        let Some(next) = batches.next().await else { return Ok(()) };
-        let batches = stream::iter([next]).chain(batches);
+        let batches = batches.take_until(shared.totals.stopped());
         let count = |tag: Tag, answer| shared.count(partition, tag.0, &answer);
         match &mut self.sink {
             Sink::Plain(producer) => {
