@@ -7,7 +7,7 @@ use palisade_sidecar::Voter;
 use palisade_sidecar::admin::{
     AdminAnswer, AdminChange, AdminClient, AdminError, ConfigureRequest, CreateStreamRequest,
 };
-use palisade_sidecar::types::{OperationId, Policy, StreamKind};
+use palisade_sidecar::types::{OperationId, Policy, StreamKind, VoterChange};
 use palisade_sidecar_metadata::state::Command;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::Instant;
@@ -281,6 +281,48 @@ async fn a_wiped_voter_does_not_show_an_empty_cluster() {
     assert!(matches!(listed, Err(AdminError::Refused { .. })), "{listed:?}");
     assert!(saved.starts_with("HTTP/1.1 503"), "{saved}");
     assert_eq!(others.streams(TWO_SECONDS).await.unwrap().len(), 1);
+    assert!(alone.nodes(TWO_SECONDS).await.is_err());
+    assert_eq!(alone.status(TWO_SECONDS).await.unwrap().seen_by, "v1");
+    assert_first_voter_is_passed_over(&cluster, "orders").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removed_voter_does_not_show_its_old_metadata() {
+    let mut cluster = Cluster::start().await;
+    cluster.stop_one(0).await;
+    let others = AdminClient::new(vec![cluster.url(1), cluster.url(2)]);
+    let until_removed = Instant::now() + TIMEOUT;
+    let removal = || VoterChange::Remove { name: "v1".to_owned(), force: true };
+    while !matches!(
+        others.change_voters(removal(), TIMEOUT).await,
+        Ok(AdminAnswer::Admitted { .. })
+    ) {
+        assert!(Instant::now() < until_removed, "v1 was not removed");
+    }
+    let created = others.create_stream(&request("orders"), TIMEOUT).await.unwrap();
+    assert!(matches!(created, AdminAnswer::Admitted { .. }), "{created:?}");
+    let role = cluster.running[1].as_ref().unwrap().role().clone();
+    until("it is applied", || role.view().stream_by_name("orders").is_some()).await;
+
+    cluster.start_one(0).await;
+
+    let old = cluster.running[0].as_ref().unwrap().role().clone();
+    until("it is rejected", || old.rejection().is_some()).await;
+    assert_eq!(cluster.client().voters(TIMEOUT).await.unwrap().len(), 2);
+    assert_first_voter_is_passed_over(&cluster, "orders").await;
+}
+
+/// Checks that a client whose first address is `v1` gets the answers of the cluster.
+async fn assert_first_voter_is_passed_over(cluster: &Cluster, stream: &str) {
+    let client = cluster.client();
+    assert_eq!(client.streams(TIMEOUT).await.unwrap()[0].name, stream);
+    assert_eq!(client.nodes(TIMEOUT).await.unwrap().len(), 1);
+    assert_eq!(client.status(TIMEOUT).await.unwrap().seen_by, "v2");
+    for kind in [StreamKind::Log, StreamKind::Queue] {
+        let request = CreateStreamRequest { kind, partitions: 1, ..request(&format!("{kind:?}")) };
+        let created = client.create_stream(&request, TIMEOUT).await.unwrap();
+        assert!(matches!(created, AdminAnswer::Admitted { .. }), "{created:?}");
+    }
 }
 
 // A snapshot of a few hundred thousand partitions with their histories has this size.

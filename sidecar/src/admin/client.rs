@@ -117,7 +117,8 @@ impl AdminClient {
         AdminClient { urls, credentials }
     }
 
-    /// Returns the cluster's status as seen by the first process that answers.
+    /// Returns the cluster's status as seen by the first process that answers. A voter that is not
+    /// in the cluster, such as one whose disk was wiped, is heard only if no other address answers.
     ///
     /// # Errors
     ///
@@ -135,7 +136,7 @@ impl AdminClient {
         self.get_json("/v1/streams", deadline).await
     }
 
-    /// Lists all nodes.
+    /// Lists all nodes. If no address leads to a voter, the list has only the node that answers.
     ///
     /// # Errors
     ///
@@ -566,7 +567,8 @@ impl AdminClient {
         Ok(Page { status: reply.status, age: reply.age, body: reply.body })
     }
 
-    /// Tries each address in turn until one responds.
+    /// Tries each address in turn until one responds in full. Otherwise returns the first partial
+    /// response, or else the last refusal.
     #[inline(never)]
     fn fetch<'a>(
         &'a self,
@@ -577,6 +579,7 @@ impl AdminClient {
         Box::pin(async move {
             let until = Instant::now() + deadline;
             let mut tried = Vec::new();
+            let mut partial = None;
             let mut refused = None;
             for (position, url) in self.urls.iter().enumerate() {
                 let share = share_until(until, self.urls.len() - position);
@@ -593,11 +596,12 @@ impl AdminClient {
                     Ok(reply) if reply.status == StatusCode::SERVICE_UNAVAILABLE => {
                         refused = Some(reply);
                     }
+                    Ok(reply) if reply.is_partial => _ = partial.get_or_insert(reply),
                     Ok(reply) => return Ok(reply),
                     Err(Failure::NotSent(why) | Failure::Lost(why)) => tried.push(why),
                 }
             }
-            match refused {
+            match partial.or(refused) {
                 Some(reply) => Ok(reply),
                 None if self.urls.is_empty() => Err(AdminError::NoAddress),
                 None => Err(AdminError::Unreachable { tried }),

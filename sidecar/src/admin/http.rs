@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::header::HeaderValue;
+use hyper::http::response::Parts;
 use hyper::{Method, Request, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
 use palisade_sidecar_metadata::host::net::Socket;
@@ -13,7 +14,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::error::AdminError;
 use super::messages::AdminAnswer;
-use super::source::AGE_HEADER;
+use super::source::{AGE_HEADER, PARTIAL_HEADER};
 
 /// The largest response that is read.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
@@ -29,6 +30,8 @@ pub(super) struct Reply {
     pub(super) status: StatusCode,
     /// The age of the metadata behind the response, if the server sent it.
     pub(super) age: Option<HeaderValue>,
+    /// Whether the server sent [`PARTIAL_HEADER`].
+    pub(super) is_partial: bool,
     pub(super) body: Bytes,
 }
 
@@ -78,7 +81,11 @@ pub(super) async fn send_request(
         Err(_) => return Ok(Err(Failure::NotSent(format!("{base}: no connection in time")))),
     };
     match timeout_at(until, exchange(stream, request)).await {
-        Ok(Ok((status, age, body))) => Ok(Ok(Reply { url: base, status, age, body })),
+        Ok(Ok((Parts { status, headers, .. }, body))) => {
+            let age = headers.get(AGE_HEADER).cloned();
+            let is_partial = headers.contains_key(PARTIAL_HEADER);
+            Ok(Ok(Reply { url: base, status, age, is_partial, body }))
+        }
         // In TLS 1.3, the client learns only now that the server has refused its certificate.
         Ok(Err(ref error)) if let Some(alert) = tls_alert(&**error) => Ok(Err(Failure::NotSent(
             format!("{base}: this client's certificate was refused: {alert}"),
@@ -106,7 +113,7 @@ fn hint(error: &(dyn std::error::Error + 'static)) -> &'static str {
 async fn exchange(
     stream: Stream,
     request: Request<Full<Bytes>>,
-) -> Result<(StatusCode, Option<HeaderValue>, Bytes), Box<dyn std::error::Error + Send + Sync>> {
+) -> Result<(Parts, Bytes), Box<dyn std::error::Error + Send + Sync>> {
     let bytes_max = match request.uri().path() {
         SNAPSHOT_PATH => SNAPSHOT_BYTES_MAX,
         _ => ANSWER_BYTES_MAX,
@@ -117,11 +124,9 @@ async fn exchange(
         hyper::client::conn::http1::Builder::new().writev(false).handshake(TokioIo::new(stream));
     let (mut sender, connection) = handshake.await?;
     let exchanged = async {
-        let response = sender.send_request(request).await?;
-        let status = response.status();
-        let age = response.headers().get(AGE_HEADER).cloned();
-        let body = Limited::new(response.into_body(), bytes_max).collect().await?;
-        Ok((status, age, body.to_bytes()))
+        let (head, body) = sender.send_request(request).await?.into_parts();
+        let body = Limited::new(body, bytes_max).collect().await?;
+        Ok((head, body.to_bytes()))
     };
     tokio::pin!(exchanged);
     tokio::select! {

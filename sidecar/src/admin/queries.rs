@@ -22,7 +22,7 @@ use super::messages::{
 };
 use super::metrics::{self, MetricsText};
 use super::server::{Source, bad_request, problem};
-use super::source::{AGE_HEADER, Ready};
+use super::source::{AGE_HEADER, PARTIAL_HEADER, Ready};
 use super::verdict::{VERDICT_PATH, Verdict};
 
 /// The most elections in one response.
@@ -65,7 +65,13 @@ pub(super) async fn status(State(source): State<Source>) -> Response {
     let truncated = truncated.collect();
     survives.truncate(TOLERANCES_LISTED_MAX);
     let verdict = verdict.or_else(|| Some(Verdict::without_voters(&source, &report.majority)));
-    Json(ClusterStatus { report, consumers, survives, truncated, verdict }).into_response()
+    let status = Json(ClusterStatus { report, consumers, survives, truncated, verdict });
+    let is_outsider = source.role().is_some() && source.view().is_none();
+    if is_outsider { partial(status) } else { status.into_response() }
+}
+
+fn partial(body: impl IntoResponse) -> Response {
+    ([(PARTIAL_HEADER, "true")], body).into_response()
 }
 
 pub(super) async fn verdict(State(source): State<Source>) -> Response {
@@ -128,10 +134,11 @@ pub(super) async fn list_config(State(source): State<Source>) -> Response {
 }
 
 pub(super) async fn list_nodes(State(source): State<Source>) -> Response {
-    if source.role().is_some_and(|role| role.halted().is_some()) {
-        return no_metadata();
+    match source.role() {
+        Some(_) => listed(&source, |_| source.status().nodes),
+        // No voter has answered. Through this node, a client can still find the owners.
+        None => partial(Json(source.status().nodes)),
     }
-    Json(source.status().nodes).into_response()
 }
 
 /// The answer to `GET /v1/node`.
@@ -270,7 +277,10 @@ pub(super) async fn proxy_if_no_metadata(
 ) -> Response {
     if source.view().is_none() && request.method() == Method::GET {
         let path = request.uri().path_and_query().map_or("/", |path| path.as_str()).to_owned();
-        if let Some(page) = source.elsewhere(path).await {
+        // A voter without the metadata knows less than this process.
+        if let Some(page) = source.elsewhere(path).await
+            && page.status != StatusCode::SERVICE_UNAVAILABLE
+        {
             let content_type = [(header::CONTENT_TYPE, "application/json")];
             let mut response = (page.status, content_type, page.body).into_response();
             if let Some(age) = page.age {

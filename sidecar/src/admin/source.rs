@@ -26,6 +26,9 @@ use super::users::UserRequest;
 
 /// The response header that gives the age of the metadata behind a list, in milliseconds.
 pub const AGE_HEADER: &str = "palisade-age-ms";
+/// The response header of a process that lacks the metadata, and tells only what it knows itself.
+/// A client prefers the response of another address.
+pub(super) const PARTIAL_HEADER: &str = "palisade-partial";
 
 /// A future that a trait object can return.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;

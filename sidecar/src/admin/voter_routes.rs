@@ -10,7 +10,7 @@ use axum::response::{IntoResponse, Json, Response};
 use palisade_sidecar_metadata::host::task::spawn_blocking;
 use palisade_sidecar_metadata::state::Refusal;
 use palisade_sidecar_metadata::status::{Majority, QuorumStatus};
-use palisade_sidecar_voter::member::{ClusterHealth, MetadataRole};
+use palisade_sidecar_voter::member::ClusterHealth;
 use palisade_sidecar_voter::what_if::{self, Objection};
 use serde::Deserialize;
 
@@ -18,9 +18,9 @@ use super::messages::{AdminAnswer, CanStop, DrillAnswer};
 use super::server::{Source, bad_request, problem};
 
 pub(super) async fn list(State(source): State<Source>) -> Response {
-    // A voter that is waiting to be added, or whose disk was wiped, does not know the cluster's
+    // A voter that is waiting to be added, was replaced or was wiped does not know the cluster's
     // voters.
-    match source.role().filter(|role| MetadataRole::view(role).cluster.is_none()) {
+    match source.role().filter(|role| role.view().cluster.is_none() || role.rejection().is_some()) {
         Some(_) => no_cluster(),
         None => Json(source.status().voters).into_response(),
     }

@@ -60,9 +60,10 @@ impl AdminSource for VoterAdmin {
     }
 
     fn view(&self) -> Option<Arc<View>> {
-        // A voter with an empty directory would make the cluster look empty. A halted voter would
-        // show metadata that the cluster does not have.
-        Some(self.role.view()).filter(|view| view.cluster.is_some() && self.role.halted().is_none())
+        // A voter with an empty directory would make the cluster look empty. A halted or rejected
+        // voter would show metadata that the cluster does not have.
+        Some(self.role.view())
+            .filter(|view| view.cluster.is_some() && why_out(&self.role).is_none())
     }
 
     fn advertised(&self) -> Option<String> {
@@ -110,7 +111,7 @@ impl AdminSource for VoterAdmin {
     }
 
     fn access(&self) -> Access {
-        // A halted voter's users are out of date, so it serves only members.
+        // The users of a halted or rejected voter are out of date, so it serves only members.
         Access::of_voter(self.role.security().clone(), self.view().as_deref())
     }
 
@@ -191,15 +192,14 @@ async fn submit_change(
     deadline: Duration,
 ) -> AdminAnswer {
     let until = Instant::now() + deadline;
-    let left = || until.saturating_duration_since(Instant::now());
     let operation = request.operation_id.unwrap_or_else(OperationId::random);
-    if let Some(reason) = role.halted() {
-        return refuse(role, &Refusal::KeptOut { why: reason.to_owned() }, RETRY_AFTER_MS);
+    if let Some(answer) = check_member(role, operation, until).await {
+        return answer;
     }
     let is_dry_run = request.dry_run;
     if let AdminChange::Voters(change) = request.change {
         let request = VoterRequest { operation, change, dry_run: is_dry_run };
-        let mut answer = role.change_voters(request, deadline).await.into();
+        let mut answer = role.change_voters(request, time_left(until)).await.into();
         if let AdminAnswer::Admitted { dry_run, .. } = &mut answer {
             *dry_run = is_dry_run;
         }
@@ -211,7 +211,7 @@ async fn submit_change(
         if !creation.labels.is_empty() {
             creation.dry_run = is_dry_run;
             creation.operation_id = Some(operation);
-            return submit_configuration(role, creation, deadline).await;
+            return submit_configuration(role, creation, time_left(until)).await;
         }
         request.change = creation.change;
     }
@@ -231,9 +231,9 @@ async fn submit_change(
                 Command::SetDuty { node, .. } => Some(*node),
                 _ => None,
             };
-            let mut answer = role.propose_as(operation, command, left()).await.into();
+            let mut answer = role.propose_as(operation, command, time_left(until)).await.into();
             if let (Some(node), AdminAnswer::Admitted { index, keeps, .. }) = (drained, &mut answer)
-                && is_applied(role, *index, left()).await
+                && is_applied(role, *index, time_left(until)).await
             {
                 let view = role.view();
                 *keeps = view.node(node).map_or_else(Vec::new, |node| view.kept_by(node));
@@ -241,6 +241,46 @@ async fn submit_change(
             answer
         }
     }
+}
+
+/// Returns why a voter takes no part in its cluster, if it has halted or the others reject it.
+fn why_out(role: &MetadataRole) -> Option<String> {
+    role.halted().map(str::to_owned).or_else(|| role.rejection())
+}
+
+/// Returns an answer that sends the client to the next address, if this voter would judge a change
+/// by metadata that is not the cluster's.
+async fn check_member(
+    role: &MetadataRole,
+    operation: OperationId,
+    until: Instant,
+) -> Option<AdminAnswer> {
+    match why_out(role) {
+        Some(why) => Some(refuse(role, &Refusal::KeptOut { why }, RETRY_AFTER_MS)),
+        // The voter is new or was wiped, and only the others can tell which.
+        None if role.view().cluster.is_none() => catch_up(role, operation, until).await,
+        None => None,
+    }
+}
+
+/// Commits a barrier and applies everything before it. Returns the answer if that fails.
+async fn catch_up(
+    role: &MetadataRole,
+    operation: OperationId,
+    until: Instant,
+) -> Option<AdminAnswer> {
+    match role.propose(Command::Noop, time_left(until)).await {
+        Answer::Admitted { index, .. } if is_applied(role, index, time_left(until)).await => None,
+        Answer::Admitted { .. } => Some(AdminAnswer::unknown(operation)),
+        // Nothing has been proposed under this operation id, so a barrier with an unknown outcome
+        // is a plain refusal.
+        Answer::Unknown { .. } => Some(refuse(role, &Refusal::NoLeader, RETRY_AFTER_MS)),
+        refused => Some(refused.into()),
+    }
+}
+
+fn time_left(until: Instant) -> Duration {
+    until.saturating_duration_since(Instant::now())
 }
 
 /// Returns the command for a change, or else the answer. This voter may not have applied the
@@ -252,22 +292,11 @@ async fn translate(
     operation: OperationId,
     until: Instant,
 ) -> ControlFlow<AdminAnswer, Command> {
-    let left = || until.saturating_duration_since(Instant::now());
     if let Ok(command) = change.command(&role.view()) {
         return ControlFlow::Continue(command);
     }
-    match role.propose(Command::Noop, left()).await {
-        Answer::Admitted { index, .. } => {
-            if !is_applied(role, index, left()).await {
-                return ControlFlow::Break(AdminAnswer::unknown(operation));
-            }
-        }
-        // Nothing has been proposed under this operation id, so a barrier with an unknown outcome
-        // is a plain refusal.
-        Answer::Unknown { .. } => {
-            return ControlFlow::Break(refuse(role, &Refusal::NoLeader, RETRY_AFTER_MS));
-        }
-        refused => return ControlFlow::Break(refused.into()),
+    if let Some(answer) = catch_up(role, operation, until).await {
+        return ControlFlow::Break(answer);
     }
     let view = role.view();
     if let Some(first) = view.operation(operation) {
@@ -288,10 +317,9 @@ async fn submit_configuration(
     deadline: Duration,
 ) -> AdminAnswer {
     let until = Instant::now() + deadline;
-    let left = || until.saturating_duration_since(Instant::now());
     let operation = request.operation_id.unwrap_or_else(OperationId::random);
-    if let Some(reason) = role.halted() {
-        return refuse(role, &Refusal::KeptOut { why: reason.to_owned() }, RETRY_AFTER_MS);
+    if let Some(answer) = check_member(role, operation, until).await {
+        return answer;
     }
     if let AdminChange::CreateStream(stream) = &request.change
         && let Some(answer) =
@@ -311,10 +339,10 @@ async fn submit_configuration(
             dry_run(role, operation, |view| view.dry_run_configuration(&change))
         }
         Ok(change) => {
-            let answer = role.propose_configuration(change, left()).await;
+            let answer = role.propose_configuration(change, time_left(until)).await;
             if let Answer::Admitted { index, .. } = answer {
                 // The caller may read the settings back from this voter at once.
-                is_applied(role, index, left()).await;
+                is_applied(role, index, time_left(until)).await;
             }
             answer.into()
         }
@@ -349,10 +377,11 @@ async fn submit_queue(
     request: CreateQueueRequest,
     deadline: Duration,
 ) -> AdminAnswer {
+    let until = Instant::now() + deadline;
     let operation = request.stream.operation_id.unwrap_or_else(OperationId::random);
     let is_dry_run = request.stream.dry_run;
-    if let Some(reason) = role.halted() {
-        return refuse(role, &Refusal::KeptOut { why: reason.to_owned() }, RETRY_AFTER_MS);
+    if let Some(answer) = check_member(role, operation, until).await {
+        return answer;
     }
     let view = role.view();
     if let Some(answer) = first_answer(&view, operation, &request.stream).filter(|_| !is_dry_run) {
@@ -363,9 +392,10 @@ async fn submit_queue(
         Ok(change) if is_dry_run => {
             dry_run(role, operation, |view| view.dry_run_safeguard(&change))
         }
-        Ok(change) => {
-            role.propose_safeguard(SafeguardCommand { operation, change }, deadline).await.into()
-        }
+        Ok(change) => role
+            .propose_safeguard(SafeguardCommand { operation, change }, time_left(until))
+            .await
+            .into(),
     }
 }
 
@@ -374,27 +404,30 @@ async fn submit_safeguard(
     request: SafeguardRequest,
     deadline: Duration,
 ) -> AdminAnswer {
+    let until = Instant::now() + deadline;
     let operation = request.operation_id.unwrap_or_else(OperationId::random);
-    if let Some(reason) = role.halted() {
-        return refuse(role, &Refusal::KeptOut { why: reason.to_owned() }, RETRY_AFTER_MS);
+    if let Some(answer) = check_member(role, operation, until).await {
+        return answer;
     }
     if request.dry_run {
         return dry_run(role, operation, |view| view.dry_run_safeguard(&request.change));
     }
     let command = SafeguardCommand { operation, change: request.change };
-    role.propose_safeguard(command, deadline).await.into()
+    role.propose_safeguard(command, time_left(until)).await.into()
 }
 
 async fn submit_user(role: &MetadataRole, request: UserRequest, deadline: Duration) -> AdminAnswer {
+    let until = Instant::now() + deadline;
     let operation = request.operation_id.unwrap_or_else(OperationId::random);
-    if let Some(reason) = role.halted() {
-        let refusal = Refusal::KeptOut { why: reason.to_owned() };
-        return AdminAnswer::refused(&refusal, &role.quorum_status().majority, RETRY_AFTER_MS);
+    if let Some(answer) = check_member(role, operation, until).await {
+        return answer;
     }
     if request.dry_run {
         return dry_run(role, operation, |view| view.dry_run_user_change(&request.change));
     }
-    role.propose_user(UserCommand { operation, change: request.change }, deadline).await.into()
+    role.propose_user(UserCommand { operation, change: request.change }, time_left(until))
+        .await
+        .into()
 }
 
 /// Returns the answer that a change would get. Without a majority, every change is refused.

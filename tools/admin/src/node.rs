@@ -2,11 +2,12 @@
 
 use std::io::{Write as _, stdout};
 
+use anyhow::anyhow;
 use comfy_table::Table;
 use comfy_table::presets::UTF8_FULL_CONDENSED;
 use palisade_cli::{AdminArgs, NodeAdminCommand, NodeDutyArgs, NodeShowArgs};
 use palisade_process::outcome::{Outcome, UsageError};
-use palisade_sidecar::admin::{AdminAnswer, AdminChange, NodeEntry};
+use palisade_sidecar::admin::{AdminAnswer, AdminChange, AdminError, NodeEntry};
 use palisade_sidecar::types::Duty;
 
 use super::status_page::kept;
@@ -34,13 +35,20 @@ pub(crate) async fn run(command: &NodeAdminCommand, json: bool) -> anyhow::Resul
 }
 
 async fn list(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {
-    show(&load(args).await?, json, |nodes| table(nodes))
+    let (nodes, incomplete) = load(args).await?;
+    let outcome = show(&nodes, json, |nodes| table(nodes))?;
+    incomplete.map_or(Ok(outcome), Err)
 }
 
-async fn load(args: &AdminArgs) -> anyhow::Result<Vec<ListedNode>> {
+/// Returns the nodes, and an error if the list has only the node that has answered.
+async fn load(args: &AdminArgs) -> anyhow::Result<(Vec<ListedNode>, Option<anyhow::Error>)> {
     let client = args.client()?;
     let (nodes, hosts) = tokio::join!(client.nodes(args.deadline), client.hosts(args.deadline));
     let nodes = nodes.map_err(classify)?;
+    let lacks_voters = matches!(&hosts, Err(AdminError::Refused { answer, .. })
+        if matches!(&**answer, AdminAnswer::Refused { reason, .. } if reason == "no_metadata"));
+    let incomplete = lacks_voters
+        .then(|| anyhow!("no voter answers, so the other nodes are unknown; start a voter"));
     let hosts = hosts.ok();
     let with_host = |entry: NodeEntry| {
         let host = hosts.as_ref().map(|hosts| {
@@ -49,12 +57,13 @@ async fn load(args: &AdminArgs) -> anyhow::Result<Vec<ListedNode>> {
         });
         ListedNode { entry, host }
     };
-    Ok(nodes.into_iter().map(with_host).collect())
+    Ok((nodes.into_iter().map(with_host).collect(), incomplete))
 }
 
 async fn show_one(args: &NodeShowArgs, json: bool) -> anyhow::Result<Outcome> {
-    let node = load(&args.admin).await?.into_iter().find(|node| node.entry.name == args.name);
-    let node = node.ok_or_else(|| not_found("node", &args.name))?;
+    let (nodes, incomplete) = load(&args.admin).await?;
+    let node = nodes.into_iter().find(|node| node.entry.name == args.name);
+    let node = node.ok_or_else(|| incomplete.unwrap_or_else(|| not_found("node", &args.name)))?;
     show(&node, json, |node| table(std::slice::from_ref(node)))
 }
 

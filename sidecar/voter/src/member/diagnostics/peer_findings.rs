@@ -60,6 +60,14 @@ impl MetadataRole {
         self.voter.directory.halt_reason()
     }
 
+    /// Returns why a majority of the voters rejects this one, if it does. This voter's metadata
+    /// must not be served then.
+    #[must_use]
+    pub fn rejection(&self) -> Option<String> {
+        let (quorum, refusal) = self.voter.observed_quorum();
+        refusal.filter(|_| quorum.is_held()).map(|refusal| refusal.to_string())
+    }
+
     /// Returns whether this voter's metadata has stopped following the cluster's.
     pub(crate) fn is_outdated(&self) -> bool {
         self.halted().is_some() || self.voter.progress.is_stalled(self.name())
