@@ -111,14 +111,23 @@ impl Replication {
         Replication { replicas, ack_quorum: replicas / 2 + 1, min_replicas: None, policy }
     }
 
+    /// Returns the ack quorum if it is above a majority, which only an operator can have asked for.
+    pub(crate) fn raised_quorum(self) -> Option<u8> {
+        Some(self.ack_quorum).filter(|quorum| *quorum > self.replicas / 2 + 1)
+    }
+
+    /// Changes the count. A raised ack quorum is kept as far as the replicas can reach it.
     pub(crate) fn with_replicas(self, replicas: u8) -> Replication {
-        match self.policy {
-            _ if replicas == self.replicas => self,
-            Policy::SelfElect if replicas < REPLICAS => {
-                Replication::by_majority(replicas, Policy::ServeSettled)
-            }
-            policy => Replication::by_majority(replicas, policy),
+        if replicas == self.replicas {
+            return self;
         }
+        let mut changed = Replication::by_majority(replicas, self.policy);
+        changed.ack_quorum =
+            changed.ack_quorum.max(self.raised_quorum().unwrap_or(0).min(replicas));
+        if self.policy == Policy::SelfElect {
+            changed.policy = Policy::default_for(replicas, changed.ack_quorum);
+        }
+        changed
     }
 }
 

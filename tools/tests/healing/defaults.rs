@@ -73,25 +73,77 @@ fn settings_apply_to_new_logs_that_name_nothing_else() {
 }
 
 #[test]
-fn restore_goes_onto_live_nodes_and_regains_the_saved_count() {
+fn outage_does_not_lower_the_ack_quorum_of_a_restore() {
     let mut cluster = Cluster::formed(1, 3);
     let scratch = scratch();
     let archive = scratch.path().display();
     run(&cluster, "stream create old --replicas 3 --policy self-elect", "");
     run(&cluster, "produce old", "a\n");
     run(&cluster, &format!("backup create {archive}"), "");
-    ["n2", "n3"].iter().for_each(|name| cluster.kill(name));
-    cluster.until("the voter misses both nodes", || {
-        let status = cluster.status("v1");
-        let is_missed = |node: &&Value| node["silent"] == true || node["gone"] == true;
-        status["nodes"].as_array().unwrap().iter().filter(is_missed).count() == 2
-    });
+    let mut lose = |name: &str| {
+        cluster.kill(name);
+        cluster.until("the voter misses the node", || {
+            let status = cluster.status("v1");
+            let is_missed = |node: &Value| node["silent"] == true || node["gone"] == true;
+            let nodes = status["nodes"].as_array().unwrap();
+            nodes.iter().any(|node| node["name"] == name && is_missed(node))
+        });
+        attempt(&cluster, &format!("restore {archive} --as without-{name}"), "")
+    };
 
+    let (code, _, errors) = lose("n3");
+    assert_eq!(code, 0, "{errors}");
+    let (code, _, errors) = lose("n2");
+
+    assert_eq!(code, 3, "{errors}");
+    assert!(errors.contains("down or drained") && errors.contains("n2"), "{errors}");
+    assert_eq!(replication(&cluster, "without-n3"), json!([3, 2, "self-elect"]));
+    assert_eq!(attempt(&cluster, "stream show without-n2", "").0, 3);
+
+    // The remedy leaves a cluster of one host.
+    for name in ["n2", "n3"] {
+        run(&cluster, &format!("node drain {name} --replicas"), "");
+    }
     run(&cluster, &format!("restore {archive} --as s"), "");
-
     assert_eq!(run(&cluster, "consume s", ""), "a\n");
     assert_eq!(replication(&cluster, "s"), json!([1, 1, "serve-settled"]));
-    ["n2", "n3"].iter().for_each(|name| cluster.start(name));
+    for name in ["n2", "n3"] {
+        cluster.start(name);
+        run(&cluster, &format!("node admit {name}"), "");
+    }
     until_replicas(&cluster, &["n1", "n2", "n3"]);
     assert_eq!(replication(&cluster, "s"), json!([3, 2, "self-elect"]));
+    assert_eq!(run(&cluster, "consume without-n3", ""), "a\n");
+}
+
+#[test]
+fn restore_lowers_a_raised_ack_quorum_only_by_name() {
+    let cluster = Cluster::formed(1, 4);
+    let scratch = scratch();
+    let archive = scratch.path().display();
+    run(&cluster, "stream create s --replicas 4 --ack-quorum 4 --min-replicas 3", "");
+    run(&cluster, &format!("backup create {archive}"), "");
+    run(&cluster, "stream delete s", "");
+    run(&cluster, "node drain n4 --replicas", "");
+
+    let (code, _, errors) = attempt(&cluster, &format!("restore {archive} --stream s"), "");
+    assert_eq!(code, 3, "{errors}");
+    assert!(errors.contains("--ack-quorum 4") && errors.contains("--replicas 3"), "{errors}");
+
+    let (code, output, errors) =
+        attempt(&cluster, &format!("restore {archive} --stream s --replicas 3"), "");
+    assert_eq!(code, 0, "{errors}");
+    assert!((output + &errors).contains("loses --min-replicas 3"));
+    assert_eq!(replication(&cluster, "s"), json!([3, 3, "serve-settled"]));
+}
+
+#[test]
+fn node_list_fails_if_only_a_node_answers() {
+    let mut cluster = Cluster::formed(1, 2);
+    cluster.kill("v1");
+
+    let listed = cluster.palisade(&["n1", "n2"], &["node", "list"]);
+    let shown = cluster.palisade(&["n1"], &["node", "show", "n2"]);
+
+    assert_eq!([listed.code, shown.code], [1, 1]);
 }

@@ -51,10 +51,10 @@ impl Target for Cluster {
             let is_compacted = |it| super::settings_of(it).is_compacted();
             let in_cluster = logs_and_queues.map(|it| (it.stream.name.clone(), is_compacted(it)));
             let mut notes = dead_letters::arrange(streams, in_cluster.collect(), options)?;
-            let hosts = live_hosts(self).await?;
+            let hosts = Hosts::of(self).await?;
             let fits = streams.iter_mut().map(|saved| {
                 let entry = entries.get(&saved.name).copied();
-                fit_stream(self, saved, entry, options.replicas, hosts)
+                fit_stream(self, saved, entry, options.replicas, &hosts)
             });
             notes.extend(run_all(fits.collect(), LOGS_AT_ONCE).await?.into_iter().flatten());
             // A queue gets only its unfinished jobs, whose size is unknown.
@@ -121,27 +121,50 @@ impl Target for Cluster {
     }
 }
 
-/// Counts the hosts that can receive a replica now. The voters still place replicas on a silent
-/// node, so this first waits until each is back or has been declared gone.
-async fn live_hosts(cluster: &Cluster) -> Result<u8> {
-    let Cluster { admin, deadline, .. } = cluster;
-    let until = Instant::now() + *deadline;
-    loop {
-        let silent = cluster.catalog().await?.silent_nodes;
-        if silent.is_empty() {
-            let mut nodes = admin.nodes(*deadline).await.cannot("list", "the nodes")?;
-            nodes.retain(|node| !node.gone && node.duty == Duty::Serving);
-            let hosts = admin.hosts(*deadline).await.cannot("list", "the hosts")?;
-            return Ok(NodeEntry::count_hosts(&nodes, &hosts).try_into().unwrap_or(u8::MAX));
+/// The hosts of the cluster, counted as for a creation.
+struct Hosts {
+    /// A host that is down or drained counts, so that an outage never lowers an ack quorum.
+    count: u8,
+    /// The names of the nodes that are down or drained.
+    absent_nodes: Vec<String>,
+}
+
+impl Hosts {
+    /// The voters take a silent node for live, so this first waits until each is back or has been
+    /// declared gone.
+    async fn of(cluster: &Cluster) -> Result<Hosts> {
+        let Cluster { admin, deadline, .. } = cluster;
+        let until = Instant::now() + *deadline;
+        while let silent @ [_, ..] = &cluster.catalog().await?.silent_nodes[..] {
+            if Instant::now() >= until {
+                return Err(BackupError::Refused(format!(
+                    "these nodes do not answer, but would get replicas: {}; start them, or run \
+                     `palisade node drain` for each",
+                    silent.join(", ")
+                )));
+            }
+            sleep(SILENCE_POLL).await;
         }
-        if Instant::now() >= until {
-            return Err(BackupError::Refused(format!(
-                "these nodes do not answer, but would get replicas: {}; start them, or run \
-                 `palisade node drain` for each",
-                silent.join(", ")
-            )));
+        let mut nodes = admin.nodes(*deadline).await.cannot("list", "the nodes")?;
+        nodes.retain(|node| matches!(node.duty, Duty::Serving | Duty::Drained));
+        let hosts = admin.hosts(*deadline).await.cannot("list", "the hosts")?;
+        let count = NodeEntry::count_hosts(&nodes, &hosts).try_into().unwrap_or(u8::MAX);
+        nodes.retain(|node| node.gone || node.duty == Duty::Drained);
+        Ok(Hosts { count, absent_nodes: nodes.into_iter().map(|node| node.name).collect() })
+    }
+
+    /// Gives a stream as many as possible of `replicas_target`. It gains the rest as hosts join, but
+    /// would not regain a raised ack quorum.
+    fn fit(&self, name: &str, wanted: Replication, replicas_target: u8) -> Result<Replication> {
+        let replicas = replicas_target.min(self.count.max(1));
+        match wanted.raised_quorum() {
+            Some(quorum) if quorum > replicas => Err(BackupError::Refused(format!(
+                "{name} was saved with --ack-quorum {quorum}, but this cluster can hold only \
+                 {replicas} of its replicas; add hosts, or lower the quorum with `--stream {name} \
+                 --replicas {replicas}`"
+            ))),
+            _ => Ok(wanted.with_replicas(replicas)),
         }
-        sleep(SILENCE_POLL).await;
     }
 }
 
@@ -155,14 +178,14 @@ fn keep_targets(saved: &mut SavedStream, wanted: Replication, fitted: Replicatio
     }
 }
 
-/// Gives a stream as many of its replicas as fit onto the live `hosts`, and returns how it will
+/// Gives a stream as many of its replicas as fit onto the `hosts`, and returns how it will
 /// differ from the original. `entry` is what an earlier attempt has created.
 async fn fit_stream(
     cluster: &Cluster,
     saved: &mut SavedStream,
     entry: Option<&CatalogEntry>,
     replicas: Option<u8>,
-    hosts: u8,
+    hosts: &Hosts,
 ) -> Result<Vec<String>> {
     let original = saved.replication;
     let mut wanted = saved.replication();
@@ -176,27 +199,18 @@ async fn fit_stream(
     }
     let target = saved.labels.get(REPLICAS_TARGET_LABEL).and_then(|target| target.parse().ok());
     let count = replicas.unwrap_or(wanted.replicas.max(target.unwrap_or(0)));
-    let mut fitted = wanted.with_replicas(replicas.unwrap_or(count.min(hosts.max(1))));
-    match entry.map(replication_of) {
-        Some(created) => fitted = wanted.with_replicas(created.replicas),
-        None => loop {
+    let mut fitted = match entry {
+        Some(entry) => wanted.with_replicas(replication_of(entry).replicas),
+        None => {
+            let fitted = match replicas {
+                Some(replicas) => wanted.with_replicas(replicas),
+                None => hosts.fit(&saved.name, wanted, count)?,
+            };
             saved.replication = Some(fitted);
-            match NewStream::new(cluster, saved).dry_run().await? {
-                None => break,
-                Some(refusal)
-                    if refusal.is_for_replicas && replicas.is_none() && fitted.replicas > 1 =>
-                {
-                    fitted = wanted.with_replicas(fitted.replicas - 1);
-                }
-                Some(refusal) => {
-                    return Err(BackupError::Refused(format!(
-                        "cannot create {}: {}",
-                        saved.name, refusal.message
-                    )));
-                }
-            }
-        },
-    }
+            check_creation(cluster, saved, hosts).await?;
+            fitted
+        }
+    };
     keep_targets(saved, Replication { replicas: count, ..wanted }, fitted);
     if saved.labels.contains_key(AUTOMATIC_POLICY_LABEL) && fitted.policy != Policy::FailClosed {
         fitted.policy = Policy::default_for(fitted.replicas, fitted.ack_quorum);
@@ -205,7 +219,7 @@ async fn fit_stream(
     let name = &saved.name;
     let mut notes = Vec::new();
     if original != Some(fitted) {
-        let Replication { replicas, policy, .. } = fitted;
+        let Replication { replicas, ack_quorum, policy, .. } = fitted;
         let policy = serde_json::json!(policy);
         let later = if replicas < count {
             format!(", and grows to {count} as hosts join")
@@ -213,7 +227,14 @@ async fn fit_stream(
             String::new()
         };
         notes.push(format!(
-            "to fit this cluster, {name} has --replicas {replicas} --policy {policy}{later}"
+            "to fit this cluster, {name} has --replicas {replicas} --ack-quorum {ack_quorum} \
+             --policy {policy}{later}"
+        ));
+    }
+    if let Some(minimum) = wanted.min_replicas.filter(|_| fitted.min_replicas.is_none()) {
+        notes.push(format!(
+            "{name} loses --min-replicas {minimum}, because its replicas differ; `palisade stream \
+             set` sets it again"
         ));
     }
     if saved.common_settings().is_none() {
@@ -222,4 +243,18 @@ async fn fit_stream(
         ));
     }
     Ok(notes)
+}
+
+async fn check_creation(cluster: &Cluster, saved: &SavedStream, hosts: &Hosts) -> Result<()> {
+    let Some(refusal) = NewStream::new(cluster, saved).dry_run().await? else { return Ok(()) };
+    let remedy = if refusal.is_for_replicas && !hosts.absent_nodes.is_empty() {
+        format!(
+            "; these nodes are down or drained: {}; for each one that is lost, run `palisade node \
+             drain NAME --replicas`",
+            hosts.absent_nodes.join(", ")
+        )
+    } else {
+        String::new()
+    };
+    Err(BackupError::Refused(format!("cannot create {}: {}{remedy}", saved.name, refusal.message)))
 }
