@@ -167,7 +167,9 @@ pub enum AdminCommand {
     /// election. If you interrupt the command, the moves that it started still finish. Run it again
     /// for the rest.
     ///
-    /// `palisade rebalance` exits with 1 if a move failed, and with 3 if nothing could be moved.
+    /// `palisade rebalance` exits with 1 if a move failed, with 3 if nothing could be moved, and
+    /// with 4 if it has skipped a partition.
+    ///
     /// `--json` prints `outcome`, `dry_run`, `nodes`, `skipped` and `moves`. Each move has
     /// `partition`, `replicas_before`, `replicas`, `owner_before`, `owner`, `state` (`planned`,
     /// `done` or `failed`) and, if it failed, `error`.

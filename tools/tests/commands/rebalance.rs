@@ -54,3 +54,17 @@ fn added_node_gets_an_even_share_and_no_record_is_lost() {
     assert!(done(&cluster, "node list", "").contains(&cluster.address("n4")));
     assert!(done(&cluster, "node drain n4 --deadline 20s", "").contains("node show n4"));
 }
+
+#[test]
+fn skipped_partition_is_no_success() {
+    let mut cluster = Cluster::formed(1, 3);
+    json(&cluster, "stream create s --replicas 3");
+    cluster.kill("n3");
+
+    cluster.until("the partition is skipped", || {
+        cluster.palisade(&["v1"], &["rebalance", "--dry-run"]).json["skipped"][0] == "s/0"
+    });
+    let finished = cluster.palisade(&["v1"], &["rebalance"]);
+
+    assert_eq!((finished.code, finished.json["outcome"].as_str()), (4, Some("partial")));
+}

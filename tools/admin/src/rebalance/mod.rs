@@ -35,7 +35,7 @@ const SIZES_DEADLINE_MIN: Duration = Duration::from_secs(30);
 /// The output of the command.
 #[derive(Debug, Serialize)]
 struct Report {
-    /// `done`, or `failed` if any move is not done.
+    /// `failed` if any move is not done, `partial` if a partition was skipped, or else `done`.
     outcome: &'static str,
     dry_run: bool,
     moves: Vec<MoveReport>,
@@ -68,7 +68,8 @@ pub(crate) async fn run(args: &RebalanceArgs, json: bool) -> anyhow::Result<Outc
     let Plan { moves, nodes, skipped } = make_plan(&admin, deadline).await.map_err(classify)?;
     let planned = |change| MoveReport { change, state: State::Planned, error: None };
     let moves = moves.into_iter().map(planned).collect();
-    let mut report = Report { outcome: "done", dry_run: args.dry_run, moves, nodes, skipped };
+    let outcome = if skipped.is_empty() { "done" } else { "partial" };
+    let mut report = Report { outcome, dry_run: args.dry_run, moves, nodes, skipped };
     if !args.dry_run && !report.moves.is_empty() {
         // An operator who sets the pace gets it for all moves.
         let small = if args.parallel.is_none() && args.pause.is_zero() {
@@ -88,7 +89,11 @@ pub(crate) async fn run(args: &RebalanceArgs, json: bool) -> anyhow::Result<Outc
         }
     }
     show(&report, json, text_of)?;
-    Ok(if report.outcome == "done" { Outcome::Done } else { Outcome::Failed })
+    Ok(match report.outcome {
+        "done" => Outcome::Done,
+        "partial" => Outcome::Unknown,
+        _ => Outcome::Failed,
+    })
 }
 
 async fn make_plan(admin: &AdminClient, deadline: Duration) -> Result<Plan, AdminError> {
@@ -223,7 +228,7 @@ fn text_of(report: &Report) -> String {
     if let Some(first) = report.skipped.first() {
         lines.push(format!(
             "skipped {} with no owner, a replica that is down or a change in progress, such as \
-             {first}",
+             {first}; run the command again when they are healthy",
             counted(report.skipped.len(), "partition")
         ));
     }
