@@ -104,6 +104,28 @@ fn dead_letters_are_forwarded_and_redriven_once() {
 }
 
 #[test]
+fn redrive_reports_trimmed_letters_once() {
+    let cluster = Cluster::formed(1, 1);
+    create(&cluster, "dead");
+    create(&cluster, "jobs --kind queue --max-deliveries 1 --dead-letter dead");
+    ok(&cluster, "produce jobs", "a\nb\nc\n");
+    let received = ok(&cluster, "queue receive jobs --max 10", "");
+    ok(&cluster, &format!("queue release jobs {}", texts(&received, "receipt").join(" ")), "");
+    cluster.until("the dead letters arrive", || ok(&cluster, "consume dead", "").len() == 3);
+    ok(&cluster, "stream trim dead --all", "");
+    ok(&cluster, "produce jobs", "d\n");
+    let received = ok(&cluster, "queue receive jobs", "");
+    ok(&cluster, &format!("queue release jobs {}", texts(&received, "receipt")[0]), "");
+    cluster.until("the dead letter arrives", || ok(&cluster, "consume dead", "").len() == 1);
+
+    let redriven = run(&cluster, "queue redrive jobs", "");
+
+    assert_eq!(redriven, (4, vec![json!({ "redriven": 1 })]));
+    assert_eq!(counts(&cluster, "jobs"), json!([1, 0, 0, 0]));
+    assert_eq!(ok(&cluster, "queue redrive jobs", "")[0]["redriven"], 0);
+}
+
+#[test]
 fn redrive_tells_streams_of_the_same_name_apart() {
     let cluster = Cluster::formed(1, 1);
     let settle_all = |how: &str| {

@@ -117,6 +117,17 @@ pub enum ClientError {
         /// The first offset whose record was lost.
         to: u64,
     },
+    /// A [redrive](super::QueueClient::redrive) has returned every dead record that is left, but
+    /// retention or a trim had deleted others. The queue no longer counts those as dead.
+    #[error("{lost} of the dead records were deleted from {stream} by its retention or by a trim")]
+    DeadLettersLost {
+        /// The dead-letter stream.
+        stream: String,
+        /// The number of records that are back in the queue.
+        redriven: u64,
+        /// The number of records that were deleted.
+        lost: u64,
+    },
     /// An earlier call on this transaction has failed or was cancelled.
     #[error("an earlier call on this transaction has failed, so it can only be aborted")]
     TransactionBroken,

@@ -346,7 +346,8 @@ impl QueueClient {
     ///
     /// # Errors
     ///
-    /// [`DataError::NotAQueue`], or another [`ClientError`] if an owner did not answer in time.
+    /// [`ClientError::DeadLettersLost`], [`DataError::NotAQueue`], or another [`ClientError`] if an
+    /// owner did not answer in time.
     pub async fn redrive(&self) -> Result<u64, ClientError> {
         super::redrive::run(self).await
     }

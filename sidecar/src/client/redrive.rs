@@ -24,8 +24,8 @@ const RECEIVE_RECORDS: u32 = 256;
 pub(super) fn run(queue: &QueueClient) -> BoxFuture<'_, Result<u64, ClientError>> {
     Box::pin(async move {
         let id = StreamId(queue.client.known_stream_id(&queue.queue).await?).to_string();
-        let (read_ends, with_dead, batches) = Default::default();
-        let mut redrive = Redrive { queue, id, read_ends, with_dead, batches, count: 0 };
+        let (read_ends, dead, batches) = Default::default();
+        let mut redrive = Redrive { queue, id, read_ends, dead, batches, gap: None, count: 0 };
         let from_stream = match redrive.ask_partitions().await? {
             None => Ok(()),
             Some(name) => match queue.client.is_queue(&name).await {
@@ -36,24 +36,35 @@ pub(super) fn run(queue: &QueueClient) -> BoxFuture<'_, Result<u64, ClientError>
                 Err(error) => Err(error),
             },
         };
-        for partition in redrive.read_ends.keys() {
+        for partition in Vec::from_iter(redrive.read_ends.keys().copied()) {
             let ConsumerResponse::Redriven { records } =
-                queue.call(*partition, QueueCall::Redrive).await?
+                queue.call(partition, QueueCall::Redrive).await?
             else {
                 return Err(unexpected("a count"));
             };
-            redrive.count += records;
+            redrive.count_returned(partition, records);
         }
-        from_stream.map(|()| redrive.count)
+        from_stream?;
+        redrive.write_off_deleted().await?;
+        Ok(redrive.count)
     })
+}
+
+/// A dead-letter log that has lost records at its start.
+struct Gap {
+    stream: String,
+    log_start: u64,
+    /// The offset up to which this call reads the log.
+    read_end: u64,
 }
 
 struct Redrive<'a> {
     queue: &'a QueueClient,
     /// The queue's id, as its letters have it.
     id: String,
-    /// The partitions that have dead records.
-    with_dead: BTreeSet<u32>,
+    /// For each partition that had dead records, how many of them this call has not returned yet.
+    dead: BTreeMap<u32, u64>,
+    gap: Option<Gap>,
     /// For each partition of the queue, how far earlier calls have read a dead-letter log.
     read_ends: BTreeMap<u32, u64>,
     /// The letters to send, by their partition.
@@ -73,7 +84,9 @@ impl Redrive<'_> {
                 return Err(unexpected("a status"));
             };
             self.read_ends.insert(partition, redriven_end);
-            self.with_dead.extend((counts.dead > 0).then_some(partition));
+            if counts.dead > 0 || self.dead.contains_key(&partition) {
+                self.dead.insert(partition, counts.dead);
+            }
             dead_letter = config.dead_letter;
         }
         Ok(dead_letter)
@@ -102,7 +115,12 @@ impl Redrive<'_> {
         self.ask_partitions().await?;
         // An owner of release 0.2 keeps its position, which then may lie beyond the end.
         self.read_ends.values_mut().filter(|end| **end > marks.committed).for_each(|end| *end = 0);
-        let mut next = self.read_ends.values().copied().min().unwrap_or(0).max(marks.log_start);
+        let mut next = self.read_ends.values().copied().min().unwrap_or(0);
+        let gap = |log_start| Gap { stream: name.to_owned(), log_start, read_end: marks.committed };
+        if next < marks.log_start {
+            next = marks.log_start;
+            self.gap = Some(gap(next));
+        }
         while next < marks.committed {
             let read = match client
                 .read(name, LETTERS_PARTITION, next, READ_BYTES, Duration::ZERO)
@@ -110,6 +128,7 @@ impl Redrive<'_> {
             {
                 Err(ClientError::Data(DataError::BelowLogStart { log_start })) => {
                     next = log_start;
+                    self.gap = Some(gap(next));
                     continue;
                 }
                 read => read?,
@@ -177,7 +196,7 @@ impl Redrive<'_> {
         let is_own = match letter.headers().find(|(name, _)| *name == ORIGIN_ID_HEADER) {
             Some((_, id)) => id == self.id.as_bytes(),
             // A letter of release 0.2 has only the name.
-            None => self.with_dead.contains(&origin.index.0),
+            None => self.dead.contains_key(&origin.index.0),
         };
         let is_own = is_own && origin.stream.as_str() == self.queue.queue;
         Some(origin.index.0).filter(|partition| is_own && self.read_ends.contains_key(partition))
@@ -205,9 +224,37 @@ impl Redrive<'_> {
                     .await?;
             }
             self.queue.call(partition, QueueCall::NoteRedriven { records, end }).await?;
-            self.count += records;
+            self.count_returned(partition, records);
         }
         Ok(())
+    }
+
+    fn count_returned(&mut self, partition: u32, records: u64) {
+        self.count += records;
+        self.dead.entry(partition).and_modify(|dead| *dead = dead.saturating_sub(records));
+    }
+
+    /// Fails if dead records were neither in the log nor in the queue. The queue forgets them, so
+    /// only one call fails.
+    async fn write_off_deleted(&mut self) -> Result<(), ClientError> {
+        let Some(Gap { stream, log_start, read_end }) = self.gap.take() else { return Ok(()) };
+        let missing = self
+            .dead
+            .iter()
+            .filter(|(partition, dead)| **dead > 0 && self.read_ends[*partition] < log_start);
+        let missing: Vec<_> = missing.map(|(partition, dead)| (*partition, *dead)).collect();
+        // A record that has moved to the log meanwhile is not lost. The next call can tell.
+        if missing.is_empty()
+            || self.queue.client.watermarks(&stream, LETTERS_PARTITION).await?.log_end > read_end
+        {
+            return Ok(());
+        }
+        let mut lost = 0;
+        for (partition, records) in missing {
+            self.queue.call(partition, QueueCall::NoteRedriven { records, end: read_end }).await?;
+            lost += records;
+        }
+        Err(ClientError::DeadLettersLost { stream, redriven: self.count, lost })
     }
 }
 

@@ -117,7 +117,13 @@ fn print_count(done: &str, records: u64, json: bool) -> anyhow::Result<()> {
 async fn redrive(args: &QueueArgs, json: bool) -> anyhow::Result<Outcome> {
     let client = super::connect(&args.client, &args.name).await?;
     let outcome = coverage(&client, &args.name, "redriving").await?;
-    let records = QueueClient::new(client, &args.name).redrive().await.map_err(classify)?;
+    let (records, outcome) = match QueueClient::new(client, &args.name).redrive().await {
+        Err(error @ ClientError::DeadLettersLost { redriven, .. }) => {
+            eprintln!("palisade: {error}");
+            (redriven, Outcome::Unknown)
+        }
+        records => (records.map_err(classify)?, outcome),
+    };
     print_count("redriven", records, json)?;
     Ok(outcome)
 }
