@@ -17,6 +17,8 @@ use palisade_sidecar_voter::member::{ReplicaStatus, Tolerance};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::changes::default_retention;
+
 /// The outcome of a change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "outcome", rename_all = "snake_case")]
@@ -208,10 +210,14 @@ impl CreateStreamRequest {
             }
             (None, policy) => self.policy = Some(policy),
         }
-        // A limit would delete unfinished jobs, the last record of a key, or live groups.
-        if self.kind == StreamKind::Log && !is_compacted && self.name != KAFKA_GROUPS_STREAM {
-            self.retention_bytes.get_or_insert(defaults.retention_bytes);
-            self.retention_ms.get_or_insert(defaults.retention_ms);
+        // A limit would delete unfinished or dead jobs, the last record of a key, or live groups.
+        if self.kind == StreamKind::Log
+            && !is_compacted
+            && self.name != KAFKA_GROUPS_STREAM
+            && !default_retention::gets_dead_letters(view, &self.name)
+        {
+            let limits = [&mut self.retention_bytes, &mut self.retention_ms];
+            labels.extend(default_retention::inherit(view, limits));
         }
         labels
     }

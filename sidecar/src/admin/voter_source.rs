@@ -9,8 +9,8 @@ use palisade_sidecar_metadata::host::clock::HostClock;
 use palisade_sidecar_metadata::net::ports::Ports;
 use palisade_sidecar_metadata::security::Access;
 use palisade_sidecar_metadata::state::{
-    Command, DEFAULTS_LAYOUT, Done, NodeId, OperationId, Outcome, Refusal, SafeguardCommand,
-    Setting, StreamKind, UserCommand, View,
+    Command, DEFAULTS_LAYOUT, Done, NodeId, OperationId, Outcome, Refusal, SafeguardChange,
+    SafeguardCommand, Setting, StreamKind, UserCommand, View,
 };
 use palisade_sidecar_metadata::status::{Answer, Consumers, VoterRequest};
 use palisade_sidecar_voter::member::MetadataRole;
@@ -18,6 +18,7 @@ use palisade_sidecar_voter::session::SessionObserver;
 use tokio::time::{Instant, timeout};
 
 use super::changes::configure_request::ConfigureRequest;
+use super::changes::default_retention::Exemption;
 use super::changes::queue_request::CreateQueueRequest;
 use super::changes::request::{AdminChange, ChangeRequest};
 use super::changes::safeguard_request::SafeguardRequest;
@@ -87,7 +88,9 @@ impl AdminSource for VoterAdmin {
         request: CreateQueueRequest,
         deadline: Duration,
     ) -> BoxFuture<'_, AdminAnswer> {
-        Box::pin(submit_queue(&self.role, request, deadline))
+        let exemption = request.config.dead_letter.clone().map(Exemption::of_dead_letters);
+        let change = submit_queue(&self.role, request, deadline);
+        Box::pin(exempt_after(&self.role, change, exemption, deadline))
     }
 
     fn configure(
@@ -95,7 +98,9 @@ impl AdminSource for VoterAdmin {
         request: ConfigureRequest,
         deadline: Duration,
     ) -> BoxFuture<'_, AdminAnswer> {
-        Box::pin(submit_configuration(&self.role, request, deadline))
+        let exemption = Exemption::of_compaction(&request);
+        let change = submit_configuration(&self.role, request, deadline);
+        Box::pin(exempt_after(&self.role, change, exemption, deadline))
     }
 
     fn safeguard(
@@ -103,7 +108,14 @@ impl AdminSource for VoterAdmin {
         request: SafeguardRequest,
         deadline: Duration,
     ) -> BoxFuture<'_, AdminAnswer> {
-        Box::pin(submit_safeguard(&self.role, request, deadline))
+        let exemption = match &request.change {
+            SafeguardChange::CreateQueue { config, .. } => {
+                config.dead_letter.clone().map(Exemption::of_dead_letters)
+            }
+            _ => None,
+        };
+        let change = submit_safeguard(&self.role, request, deadline);
+        Box::pin(exempt_after(&self.role, change, exemption, deadline))
     }
 
     fn change_user(&self, request: UserRequest, deadline: Duration) -> BoxFuture<'_, AdminAnswer> {
@@ -239,6 +251,34 @@ async fn submit_change(
                 *keeps = view.node(node).map_or_else(Vec::new, |node| view.kept_by(node));
             }
             answer
+        }
+    }
+}
+
+/// Makes `change`, and then lifts the default retention of the stream that it exempts. If that second
+/// step fails, the outcome is unknown, and a repetition of the change completes it.
+async fn exempt_after(
+    role: &MetadataRole,
+    change: impl Future<Output = AdminAnswer>,
+    exemption: Option<Exemption>,
+    deadline: Duration,
+) -> AdminAnswer {
+    let until = Instant::now() + deadline;
+    let answer = change.await;
+    let (Some(exemption), &AdminAnswer::Admitted { index, operation_id, dry_run: false, .. }) =
+        (exemption, &answer)
+    else {
+        return answer;
+    };
+    if !is_applied(role, index, time_left(until)).await {
+        return AdminAnswer::unknown(operation_id);
+    }
+    let Some(request) = exemption.request(&role.view()) else { return answer };
+    match submit_configuration(role, request, time_left(until)).await {
+        AdminAnswer::Admitted { .. } => answer,
+        failure => {
+            tracing::warn!(?exemption, ?failure, "cannot lift the default retention");
+            AdminAnswer::unknown(operation_id)
         }
     }
 }

@@ -73,6 +73,34 @@ fn settings_apply_to_new_logs_that_name_nothing_else() {
 }
 
 #[test]
+fn inherited_retention_is_lifted_for_compaction_and_dead_letters() {
+    let cluster = Cluster::formed(1, 1);
+    run(&cluster, "config set default.retention.time 1h", "");
+    run(&cluster, "config set default.retention.bytes 1k", "");
+    for stream in ["keyed", "both", "changed", "letters", "named --retention-ms 3600000"] {
+        run(&cluster, &format!("stream create {stream}"), "");
+    }
+    run(&cluster, "stream set changed --retention-ms 5000", "");
+    run(&cluster, "config set default.retention.time 2h", "");
+    let limits = |name| listed(&cluster, name, &["retention_bytes", "retention_ms"]);
+
+    run(&cluster, "stream set keyed --compact --dry-run", "");
+    assert_eq!(limits("keyed"), json!([1024, 3_600_000]));
+    for stream in ["keyed", "both --retention-ms 3600000", "both", "changed"] {
+        run(&cluster, &format!("stream set {stream} --compact"), "");
+    }
+    run(&cluster, "stream create q --kind queue --dead-letter letters", "");
+    run(&cluster, "stream create r --kind queue --dead-letter named", "");
+
+    assert_eq!([limits("keyed"), limits("letters")], [json!([0, 0]), json!([0, 0])]);
+    assert_eq!([limits("both"), limits("named")], [json!([0, 3_600_000]), json!([0, 3_600_000])]);
+    assert_eq!(limits("changed"), json!([0, 5000]));
+    run(&cluster, "stream delete letters", "");
+    run(&cluster, "stream create letters", "");
+    assert_eq!(limits("letters"), json!([0, 0]));
+}
+
+#[test]
 fn outage_does_not_lower_the_ack_quorum_of_a_restore() {
     let mut cluster = Cluster::formed(1, 3);
     let scratch = scratch();

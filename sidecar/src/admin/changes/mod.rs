@@ -2,6 +2,7 @@
 
 pub(super) mod attempts;
 pub(crate) mod configure_request;
+pub(super) mod default_retention;
 mod deletion;
 pub(crate) mod queue_request;
 pub(crate) mod request;
