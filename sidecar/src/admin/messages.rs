@@ -404,6 +404,14 @@ impl NodeEntry {
         named_hosts + names.len()
     }
 
+    /// Returns whether the node holds replicas in the long run, even if it is down or drained now,
+    /// or has lost its disk and waits to be admitted again.
+    #[must_use]
+    pub fn is_lasting(&self) -> bool {
+        matches!(self.duty, Duty::Serving | Duty::Drained)
+            || (self.duty == Duty::Waiting && self.replicas > 0)
+    }
+
     fn of(view: &View, node: &Node) -> NodeEntry {
         NodeEntry {
             id: node.id.0,
@@ -673,6 +681,10 @@ pub struct PartitionHealth {
     /// The new replicas that are being copied.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub copies: Vec<crate::types::ReplicaCopy>,
+    /// Whether the voters have yet to add or drop replicas, because the stream declares another
+    /// number.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_resizing: bool,
 }
 
 /// The answer to `GET /v1/can-stop/NAME`.

@@ -92,7 +92,10 @@ fn describe(
     let previous = partition.previous_sets().map(|(set, ack_quorum)| {
         (set.iter().map(|(node, _)| health.view().node_name(*node)).collect(), *ack_quorum)
     });
+    let wanted = health.view().replication(id, stream);
+    let members = partition.descriptor.replica_set.len();
     PartitionHealth {
+        awaits_resizing: wanted.is_some_and(|wanted| usize::from(wanted.replicas) != members),
         entry: PartitionEntry::of(health.view(), id, stream, partition),
         replica_states: health.replicas(id, partition),
         previous_sets: previous.collect(),

@@ -124,7 +124,7 @@ fn outage_does_not_lower_the_ack_quorum_of_a_restore() {
     let (code, _, errors) = lose("n2");
 
     assert_eq!(code, 3, "{errors}");
-    assert!(errors.contains("down or drained") && errors.contains("n2"), "{errors}");
+    assert!(errors.contains("do not serve") && errors.contains("n2"), "{errors}");
     assert_eq!(replication(&cluster, "without-n3"), json!([3, 2, "self-elect"]));
     assert_eq!(attempt(&cluster, "stream show without-n2", "").0, 3);
 

@@ -9,6 +9,7 @@ use super::{
     RESTORING_LABEL, ReplicationChange, SafeguardChange, SafeguardCommand, StreamChange,
     StreamDefaults, TRANSACTIONS_STREAM, View,
 };
+use crate::status::PolicyShape;
 use crate::wire::version::VERSION_17;
 
 const SINGLE: (u8, u8, Policy) = (1, 1, Policy::ServeSettled);
@@ -141,6 +142,66 @@ fn stream_shrinks_for_an_emptied_host_but_not_for_a_dead_one_nor_to_one_copy() {
 
     [3, 2, 4].into_iter().for_each(|node| cluster.empty(node));
     assert_eq!(cluster.shape("s"), PAIR);
+}
+
+#[test]
+fn stream_does_not_shrink_while_a_wiped_member_waits_to_be_admitted() {
+    let mut cluster = Cluster::new();
+    cluster.start(2, "b");
+    cluster.start(3, "c");
+    let triple = CreateStream { replicas: 3, ack_quorum: 2, ..create("t", 1) };
+    let labels = [(REPLICAS_TARGET_LABEL, Some("3")), (AUTOMATIC_POLICY_LABEL, Some(""))];
+    cluster.configure(StreamChange::Create(triple), &labels);
+    let key = "admission".to_owned();
+    cluster.0.done(Command::SetConfig { key, value: "manual".to_owned(), expected_version: None });
+    cluster.0.done(Command::NodeGone { node: NodeId(3), incarnation: 1 });
+
+    let Command::RegisterNode(wiped) = register("n3", 1, 33) else { unreachable!() };
+    let history = DirectoryHistory::new(wiped.storage, 1);
+    cluster.apply(&DirectoryCommand::RegisterOnHost(wiped, history, "c".to_owned()));
+    cluster.start(4, "d");
+
+    assert_eq!(cluster.0.view.node(NodeId(3)).unwrap().duty, Duty::Waiting);
+    assert_eq!(cluster.shape("t"), TRIPLE);
+    assert_eq!(cluster.0.view.lasting_hosts(5), 3, "a node that was never admitted is no host");
+}
+
+#[test]
+fn quorum_cannot_be_named_before_the_partitions_have_grown_to_it() {
+    let mut cluster = Cluster::new();
+    cluster.start(2, "b");
+    assert_eq!(cluster.shape("s"), PAIR);
+
+    for (replicas, ack_quorum, min_replicas, is_refused) in [
+        (None, Some(2), None, true),
+        (Some(2), Some(2), None, true),
+        (None, None, Some(2), true),
+        (None, Some(2), Some(1), false),
+        (Some(2), None, None, false),
+    ] {
+        let StreamChange::Declare { alter, .. } = cluster.change(None, None) else {
+            unreachable!()
+        };
+        let replication = ReplicationChange { replicas, ack_quorum, min_replicas };
+        let stream = StreamChange::Declare { alter, replication };
+        let change = Configuration { operation: OperationId::random(), stream, labels: Vec::new() };
+
+        let outcome = cluster.0.view.dry_run_configuration(&change);
+
+        assert_eq!(matches!(outcome, Outcome::Refused(_)), is_refused, "{replication:?}");
+    }
+}
+
+#[test]
+fn status_promises_no_successor_before_the_partitions_have_grown() {
+    let mut cluster = Cluster::new();
+    cluster.start(2, "b");
+    cluster.start(3, "c");
+
+    let shapes = PolicyShape::all(&cluster.0.view, None);
+
+    assert_eq!(cluster.shape("s"), TRIPLE);
+    assert_eq!(Vec::from_iter(shapes.iter().map(|shape| shape.policy)), [Policy::ServeSettled]);
 }
 
 #[test]

@@ -118,8 +118,13 @@ impl View {
     }
 
     /// Returns the nodes that hold replicas in the long run, even if they are down or drained now.
+    /// From layout 11 on, so does a member that has lost its disk and waits to be admitted again.
     pub fn lasting_nodes(&self) -> impl Iterator<Item = &Node> {
-        self.nodes().filter(|node| matches!(node.duty, Duty::Serving | Duty::Drained))
+        self.nodes().filter(|node| match node.duty {
+            Duty::Serving | Duty::Drained => true,
+            Duty::Waiting => self.has_defaults() && self.replica_count(node.id) > 0,
+            Duty::Emptying | Duty::Retired => false,
+        })
     }
 
     /// Returns the fewest replicas with which a stream continues, if it has chosen to.

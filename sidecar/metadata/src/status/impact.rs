@@ -73,8 +73,12 @@ impl PolicyShape {
             let empty = || PolicyShape::empty(policy);
             let mut all = empty();
             let mut states = [empty(), empty(), empty()];
-            for stream in view.streams().filter(|stream| stream.policy == policy) {
-                let own = PolicyShape::of(view, stream, heard, &serves, &has_restarted);
+            let may_have_policy = |stream: &&Stream| {
+                stream.policy == policy
+                    || (stream.policy, policy) == (Policy::SelfElect, Policy::ServeSettled)
+            };
+            for stream in view.streams().filter(may_have_policy) {
+                let own = PolicyShape::of(view, (stream, policy), heard, &serves, &has_restarted);
                 let PolicyShape { partitions, replaceable, without_quorum, without_owner, .. } =
                     own;
                 all.add(&stream.name, &own);
@@ -118,16 +122,25 @@ impl PolicyShape {
         self.replaceable += counts.replaceable;
     }
 
+    /// Counts the partitions of a stream on which this policy is in force.
     fn of(
         view: &View,
-        stream: &Stream,
+        (stream, policy): (&Stream, Policy),
         heard: Option<&BTreeMap<NodeId, u64>>,
         serves: impl Fn(PartitionId, &Partition, NodeId) -> bool,
         has_restarted: impl Fn(NodeId) -> bool,
     ) -> PolicyShape {
         let is_online = |node| heard.is_none_or(|heard| heard.contains_key(&node));
-        let mut shape = PolicyShape::empty(stream.policy);
+        let mut shape = PolicyShape::empty(policy);
         for (index, partition) in (0u32..).zip(&stream.partitions) {
+            // A partition elects no successor until it has grown to enough replicas.
+            let in_force = match (stream.policy, partition.descriptor.policy) {
+                (Policy::SelfElect, Policy::ServeSettled) => Policy::ServeSettled,
+                (declared, _) => declared,
+            };
+            if in_force != policy {
+                continue;
+            }
             let id = PartitionId { stream: stream.uuid, index };
             let is_live = |node| is_online(node) && serves(id, partition, node);
             // A restarted owner still has its replica, but no longer owns the partition.
@@ -143,7 +156,7 @@ impl PolicyShape {
             shape.without_quorum += u64::from(is_owned && !has_quorum);
             shape.without_owner += u64::from(!is_owned);
             // A self-election cannot fall back to fewer replicas.
-            let needed = match stream.policy {
+            let needed = match policy {
                 Policy::SelfElect => partition.replicas_to_elect(),
                 _ => view.replicas_needed(id, stream, partition),
             };

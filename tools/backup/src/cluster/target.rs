@@ -125,7 +125,7 @@ impl Target for Cluster {
 struct Hosts {
     /// A host that is down or drained counts, so that an outage never lowers an ack quorum.
     count: u8,
-    /// The names of the nodes that are down or drained.
+    /// The names of the nodes that are down, drained or not admitted.
     absent_nodes: Vec<String>,
 }
 
@@ -146,10 +146,10 @@ impl Hosts {
             sleep(SILENCE_POLL).await;
         }
         let mut nodes = admin.nodes(*deadline).await.cannot("list", "the nodes")?;
-        nodes.retain(|node| matches!(node.duty, Duty::Serving | Duty::Drained));
+        nodes.retain(NodeEntry::is_lasting);
         let hosts = admin.hosts(*deadline).await.cannot("list", "the hosts")?;
         let count = NodeEntry::count_hosts(&nodes, &hosts).try_into().unwrap_or(u8::MAX);
-        nodes.retain(|node| node.gone || node.duty == Duty::Drained);
+        nodes.retain(|node| node.gone || node.duty != Duty::Serving);
         Ok(Hosts { count, absent_nodes: nodes.into_iter().map(|node| node.name).collect() })
     }
 
@@ -249,7 +249,7 @@ async fn check_creation(cluster: &Cluster, saved: &SavedStream, hosts: &Hosts) -
     let Some(refusal) = NewStream::new(cluster, saved).dry_run().await? else { return Ok(()) };
     let remedy = if refusal.is_for_replicas && !hosts.absent_nodes.is_empty() {
         format!(
-            "; these nodes are down or drained: {}; for each one that is lost, run `palisade node \
+            "; these nodes do not serve: {}; for each one that is lost, run `palisade node \
              drain NAME --replicas`",
             hosts.absent_nodes.join(", ")
         )

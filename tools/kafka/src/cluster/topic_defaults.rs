@@ -4,7 +4,7 @@
 //! replica.
 
 use palisade_sidecar::admin::{AdminError, NodeEntry};
-use palisade_sidecar::types::{Duty, StreamDefaults};
+use palisade_sidecar::types::StreamDefaults;
 
 use super::{CLIENT_DEADLINE, Cluster};
 
@@ -45,7 +45,7 @@ async fn ask_voters(cluster: &Cluster) -> Result<(usize, StreamDefaults), AdminE
         admin.hosts(CLIENT_DEADLINE),
         admin.config(CLIENT_DEADLINE)
     )?;
-    let lasting = nodes.iter().filter(|node| matches!(node.duty, Duty::Serving | Duty::Drained));
+    let lasting = nodes.iter().filter(|node| node.is_lasting());
     let settings =
         config.iter().filter_map(|entry| Some((entry.key.as_str(), entry.value.as_deref()?)));
     Ok((NodeEntry::count_hosts(lasting, &hosts), StreamDefaults::of(settings)))

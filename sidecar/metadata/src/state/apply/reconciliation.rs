@@ -59,7 +59,12 @@ impl View {
         if is_raised && stream.partitions.iter().any(has_fallen) {
             return Err(Refusal::ChangeUnderWay);
         }
-        if is_raised {
+        // The stream may declare a quorum that its partitions have not grown to yet. An operator who
+        // names that quorum must not be told that it holds.
+        let is_confirmed = self.has_defaults()
+            && replicas == stream.replicas
+            && (change.ack_quorum.is_some() || change.min_replicas.is_some_and(|min| min > 0));
+        if is_raised || is_confirmed {
             self.check_reaches(uuid, minimum.min(stream.ack_quorum))?;
         }
         if change.replicas.is_none() && ack_quorum != stream.ack_quorum {

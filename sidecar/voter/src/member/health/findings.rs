@@ -18,6 +18,11 @@ const NETWORK_ADVICE: &str =
 pub(super) fn examine(health: &ClusterHealth) -> Vec<Finding> {
     let mut findings = Vec::new();
     for node in health.view().nodes() {
+        // Such a node has no session, so it would also seem to be cut off.
+        if node.duty == Duty::Waiting {
+            findings.push(waiting(health.view(), node));
+            continue;
+        }
         findings.extend(check_presence(health, node));
         findings.extend(check_crashes(health, node));
         findings.extend(check_port(health, node).or_else(|| check_reports(health, node)));
@@ -38,6 +43,19 @@ pub(super) fn check_voter_clock(name: &str, ahead_ms: Option<i64>) -> Option<Fin
     let advice =
         "set that clock and synchronize it with a time server; the other clocks outvote it";
     Some(Finding::new("voter_clock_off", what, advice))
+}
+
+fn waiting(view: &View, node: &Node) -> Finding {
+    let name = &node.name;
+    let what = match view.replica_count(node.id) {
+        0 => format!("node {name} waits to be admitted, and serves nothing"),
+        replicas => format!(
+            "node {name} has returned with an empty directory, and waits to be admitted; replicas \
+             that are missing until then: {replicas}"
+        ),
+    };
+    let advice = format!("if it is your node, run `palisade node admit {name}`");
+    Finding::new("node_waiting", what, &advice)
 }
 
 fn check_presence(health: &ClusterHealth, node: &Node) -> Option<Finding> {

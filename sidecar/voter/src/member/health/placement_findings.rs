@@ -22,6 +22,11 @@ const MISSING: Weakness = (
     "they are added by themselves, on live nodes of other hosts that have disk space; a failed \
      member is first awaited for `replicas.replace`",
 );
+const ON_ONE_DISK: Weakness = (
+    "replicas_missing",
+    "acknowledge on one disk, because their other replicas have not been added yet",
+    MISSING.2,
+);
 const FRAGILE: Weakness = (
     "no_failure_tolerated",
     "need all of their replicas, and stop if any fails",
@@ -47,10 +52,12 @@ pub(super) fn examine(view: &View) -> Vec<Finding> {
     for (id, stream, partition) in view.partitions() {
         let members = partition.descriptor.replica_set.len();
         let ack_quorum = partition.descriptor.ack_quorum;
+        let wanted = view.replication(id, stream).filter(|wanted| members < wanted.replicas.into());
         let weakness = match calculator.of_partition(id, stream, partition) {
-            _ if view.replication(id, stream).is_some_and(|it| members < it.replicas.into()) => {
-                MISSING
+            _ if ack_quorum == 1 && wanted.is_some_and(|wanted| wanted.min_replicas > 1) => {
+                ON_ONE_DISK
             }
+            _ if wanted.is_some() => MISSING,
             // The weakness of a previous set ends by itself.
             _ if partition.previous_sets().next().is_some() => continue,
             [0, ..] if members > 1 && members == usize::from(ack_quorum) => FRAGILE,

@@ -168,6 +168,23 @@ fn node_whose_reports_have_stopped_is_a_finding() {
 }
 
 #[test]
+fn waiting_node_is_a_finding_that_names_the_remedy() {
+    let (mut view, _) = cluster(&[""; 3], 12);
+    let key = "admission".to_owned();
+    apply(
+        &mut view,
+        Command::SetConfig { key, value: "manual".to_owned(), expected_version: None },
+    );
+    add_node(&mut view, "");
+    let mut health = ClusterHealth::new(Arc::new(view));
+
+    health.note_unreported(NodeId(4));
+
+    assert_eq!(codes(&health), ["node_waiting"]);
+    assert!(examine(&health)[0].advice.contains("palisade node admit n4"));
+}
+
+#[test]
 fn gone_node_and_its_partitions_are_findings() {
     let (mut view, _) = cluster(&[""; 3], 12);
 
