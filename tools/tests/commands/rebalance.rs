@@ -56,6 +56,19 @@ fn added_node_gets_an_even_share_and_no_record_is_lost() {
 }
 
 #[test]
+fn partition_that_has_yet_to_grow_is_skipped() {
+    let cluster = Cluster::formed(1, 3);
+    json(&cluster, "stream create single --partitions 2 --replicas 1");
+    json(&cluster, "node drain n3");
+    json(&cluster, "node drain n2");
+    json(&cluster, "stream set single --replicas 3");
+
+    let planned = cluster.palisade(&["v1"], &["rebalance", "--dry-run"]).json;
+
+    assert!(planned["skipped"].to_string().contains("single/0"), "{planned}");
+}
+
+#[test]
 fn skipped_partition_is_no_success() {
     let mut cluster = Cluster::formed(1, 3);
     json(&cluster, "stream create s --replicas 3");

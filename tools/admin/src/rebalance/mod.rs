@@ -14,7 +14,7 @@ use futures_util::{StreamExt, stream};
 use palisade_cli::RebalanceArgs;
 use palisade_process::outcome::{AnsweredRefusal, Outcome};
 use palisade_process::quantities::counted;
-use palisade_sidecar::admin::{AdminClient, AdminError, PartitionEntry, PartitionHealth};
+use palisade_sidecar::admin::{AdminClient, AdminError, PartitionHealth};
 use palisade_sidecar::types::Duty;
 use serde::Serialize;
 
@@ -108,14 +108,15 @@ async fn make_plan(admin: &AdminClient, deadline: Duration) -> Result<Plan, Admi
         rack: node.rack,
     });
     let mut partitions = Vec::new();
-    let note = |partition: PartitionHealth| partitions.push(partition_of(partition.entry));
+    let note = |partition: PartitionHealth| partitions.push(partition_of(partition));
     admin.for_each_partition(None, deadline, note).await?;
     Ok(plan::plan(&nodes.collect::<Vec<_>>(), &partitions))
 }
 
-fn partition_of(entry: PartitionEntry) -> Partition {
-    let is_changing = !entry.joining.is_empty();
-    let replicas = if is_changing { entry.joining } else { entry.replicas };
+fn partition_of(PartitionHealth { entry, awaits_resizing, .. }: PartitionHealth) -> Partition {
+    // A move would fix the partition's present number of replicas for good.
+    let is_changing = awaits_resizing || !entry.joining.is_empty();
+    let replicas = if entry.joining.is_empty() { entry.replicas } else { entry.joining };
     let stream = entry.name.rsplit_once('/').map_or(&*entry.name, |(name, _)| name).to_owned();
     let index = entry.index;
     let owner = entry.owner;

@@ -47,6 +47,8 @@ pub(super) struct Mover {
     requests: Semaphore,
     /// The names of the nodes that are gone, and when they were listed.
     gone: Mutex<Option<(Instant, Vec<String>)>>,
+    /// When the majority was last seen, or the first move began.
+    majority_seen_at: Mutex<Instant>,
 }
 
 impl Mover {
@@ -58,6 +60,7 @@ impl Mover {
             has_changed: Cell::new(false),
             requests: Semaphore::new(REQUESTS_MAX),
             gone: Mutex::default(),
+            majority_seen_at: Mutex::new(Instant::now()),
         }
     }
 
@@ -101,7 +104,7 @@ impl Mover {
     async fn until_copied(&self, change: &Move, operation: OperationId) -> Result<(), MoveError> {
         let began = Instant::now();
         loop {
-            sleep(poll_pause(began)).await;
+            self.pause(began).await?;
             // A lagging voter may not know the operation yet.
             let entry =
                 self.with_retries(|| self.admin.operation(operation, self.deadline)).await?;
@@ -156,8 +159,34 @@ impl Mover {
                 }
                 _ => {}
             }
-            sleep(poll_pause(began)).await;
+            self.pause(began).await?;
         }
+    }
+
+    /// Pauses between two polls of a step that `began`. Fails once the majority has been lost for a
+    /// while, because a voter still answers the polls then, but no move can end.
+    async fn pause(&self, began: Instant) -> Result<(), MoveError> {
+        sleep(poll_pause(began)).await;
+        if began.elapsed() < FAULT_WAIT {
+            return Ok(());
+        }
+        let mut seen_at = self.majority_seen_at.lock().await;
+        let give_up_at = began.max(*seen_at) + 2 * FAULT_WAIT;
+        if seen_at.elapsed() < FAULT_WAIT {
+            return Ok(());
+        }
+        if self
+            .with_retries(|| self.admin.status(self.deadline.max(FAULT_WAIT)))
+            .await?
+            .majority
+            .held
+        {
+            *seen_at = Instant::now();
+        } else if Instant::now() >= give_up_at {
+            let why = "the voters have lost their majority; the move continues when it is back";
+            return Err(MoveError::Stuck(why.to_owned()));
+        }
+        Ok(())
     }
 
     /// Builds a change from the partition's current state with `request`, and retries until it is
