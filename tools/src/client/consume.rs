@@ -38,7 +38,7 @@ pub(crate) async fn run(args: &ConsumeArgs, json: bool) -> anyhow::Result<Outcom
     if let (Start::Offset(offset), false) = (args.from, args.follow) {
         check_offset(&client, &args.stream, &read, offset, is_complete).await?;
     }
-    let positions = Positions::new(&client, &args.stream, args.group.clone());
+    let positions = Positions::new(&client, args);
     let starts = positions.join(&read, args.from).await.map_err(super::classify)?;
     // The backlog limits the channel.
     let backlog = Arc::<Backlog>::default();

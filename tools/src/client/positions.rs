@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
-use palisade_cli::Start;
+use palisade_cli::{ConsumeArgs, Start};
 use palisade_sidecar::client::{ClientError, DataClient, GroupClient, GroupMember};
 use tokio::sync::Mutex;
 
@@ -23,6 +23,8 @@ pub(super) struct Positions {
     client: DataClient,
     stream: String,
     group: Option<String>,
+    /// Whether the consumer may end before it has looked at every partition.
+    may_stop_early: bool,
     /// The member that holds each partition. Partitions that were joined together share one.
     members: Arc<Mutex<Members>>,
 }
@@ -34,11 +36,12 @@ struct Members {
 }
 
 impl Positions {
-    pub(super) fn new(client: &DataClient, stream: &str, group: Option<String>) -> Positions {
+    pub(super) fn new(client: &DataClient, args: &ConsumeArgs) -> Positions {
         Positions {
             client: client.clone(),
-            stream: stream.to_owned(),
-            group,
+            stream: args.stream.clone(),
+            group: args.group.clone(),
+            may_stop_early: args.max.is_some(),
             members: Arc::default(),
         }
     }
@@ -66,17 +69,26 @@ impl Positions {
     ) -> Result<Vec<(u32, Start)>, ClientError> {
         let mut member =
             GroupClient::new(self.client.clone(), &self.stream).join(group, partitions).await?;
-        // `end` and times move, so the next run must not resolve them again.
-        if !matches!(from, Start::Oldest | Start::Offset(_)) {
+        // `end` and times move, so the next run must not resolve them again. The oldest offset moves
+        // too, but a scan stores that one at less cost, if it gets to the partition.
+        let is_oldest = from == Start::Oldest;
+        if !matches!(from, Start::Offset(_)) && (!is_oldest || self.may_stop_early) {
             let mut new = partitions.to_vec();
             new.retain(|partition| member.position(*partition).is_none());
             let resolve = |partition| async move {
-                let offset = from.offset_in(&self.client, &self.stream, partition).await;
-                offset.map(|offset| (partition, offset))
+                match from.offset_in(&self.client, &self.stream, partition).await {
+                    Ok(offset) => Ok(Some((partition, offset))),
+                    // The scan reports the error, unless the other partitions have enough records.
+                    Err(_) if is_oldest => Ok(None),
+                    Err(error) => Err(error),
+                }
             };
             let resolving = stream::iter(new).map(resolve).buffer_unordered(LOOKUPS_AT_ONCE);
             let first: Vec<_> = resolving.try_collect().await?;
-            member.commit(&first).await?;
+            let first = Vec::from_iter(first.into_iter().flatten());
+            if !first.is_empty() {
+                member.commit(&first).await?;
+            }
         }
         let start = |partition| (partition, member.position(partition).map_or(from, Start::Offset));
         let starts = partitions.iter().copied().map(start).collect();

@@ -124,6 +124,26 @@ fn group_that_has_missed_trimmed_records_exits_with_4_once() {
 }
 
 #[test]
+fn group_notices_a_trim_in_a_partition_from_which_it_has_read_nothing() {
+    let cluster = Cluster::formed(1, 1);
+    change(&cluster, "stream create s --partitions 3");
+    run(&cluster, "consume s --group early", "");
+    for partition in 0..3 {
+        run(&cluster, &format!("produce s --partition {partition}"), "a\n");
+    }
+    run(&cluster, "consume s --group brief --max 1", "");
+    run(&cluster, "stream trim s --all", "");
+
+    for (group, partitions) in [("early", 3), ("brief", 2)] {
+        let arguments = format!("consume s --group {group} --deadline 60s");
+        let missed = output_of(command(&cluster, &arguments), "");
+
+        let warnings = String::from_utf8_lossy(&missed.stderr).matches("trimmed").count();
+        assert_eq!((missed.status.code(), warnings), (Some(4), partitions), "{missed:?}");
+    }
+}
+
+#[test]
 fn late_commit_does_not_move_a_group_back() {
     let cluster = Cluster::formed(1, 1);
     change(&cluster, "stream create s");

@@ -25,6 +25,12 @@ const COMMIT_PAUSE: Duration = Duration::from_millis(50);
 
 /// What a scan reports, in the order of its partition.
 pub(super) enum Event {
+    /// A group without a position begins at the oldest record. Once that offset is stored, a later
+    /// run can tell whether records were trimmed.
+    Began {
+        partition: u32,
+        offset: u64,
+    },
     /// The result of a read at the offset `from`. It counts towards the [`Backlog`].
     Read {
         partition: u32,
@@ -111,6 +117,7 @@ impl<'a> Printer<'a> {
     fn handle(&mut self, event: Event) -> anyhow::Result<()> {
         let stream = &self.args.stream;
         let (partition, end) = match event {
+            Event::Began { partition, offset } => (partition, offset),
             Event::Read { partition, from, read } => {
                 let end = self.print(partition, from, &read)?;
                 self.backlog.remove(&read);

@@ -128,7 +128,13 @@ impl Scan {
             }
         };
         self.scans.note_progress();
-        let has_work = self.scans.is_followed || reader.position() < reader.watermarks().committed;
+        let has_records = reader.position() < reader.watermarks().committed;
+        // Otherwise the position behind the records is stored.
+        if !has_records && self.from == Start::Oldest && self.scans.positions.has_group() {
+            let offset = reader.position();
+            self.scans.report(Event::Began { partition: self.partition, offset });
+        }
+        let has_work = self.scans.is_followed || has_records;
         Ok(has_work.then_some((self, reader)))
     }
 
