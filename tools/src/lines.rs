@@ -10,6 +10,8 @@ pub(crate) const RECORD_BYTES_MAX: usize = BATCH_BYTES_MAX;
 
 /// A short binary record can have this many zero bytes in the places of those of UTF-16.
 const ZEROS_BY_CHANCE: usize = 2;
+/// The Latin, Greek, Cyrillic, Hebrew and Arabic letters of UTF-16 have no higher first byte.
+const ALPHABETS_HIGH_BYTE_MAX: u8 = 0x06;
 
 /// Replaces `line` with the next line, without its line end. Returns `false` at the end of the
 /// input. A line over [`RECORD_BYTES_MAX`] is an error, and the rest of it is not read.
@@ -45,6 +47,26 @@ pub(crate) fn is_utf16(line: &[u8]) -> bool {
     }
 }
 
+/// Returns whether the first line of an input is text in UTF-16 or UTF-32, whatever its script.
+/// `rest` is the input that is at hand behind the line's end.
+pub(crate) fn starts_wide_text(line: &[u8], rest: &[u8]) -> bool {
+    // In little-endian text, a zero byte follows every line feed, and the length is even.
+    let is_little_endian = line.len().is_multiple_of(2)
+        && line.first() != Some(&0)
+        && rest.first() == Some(&0)
+        && !rest.len().is_multiple_of(2)
+        && rest.last() != Some(&b'\n');
+    // In big-endian text, the line ends with the high byte of its line feed.
+    let is_big_endian = match line.split_last() {
+        Some((0, text)) if text.len() > 1 && text.len().is_multiple_of(2) => {
+            text.iter().step_by(2).all(|high| *high <= ALPHABETS_HIGH_BYTE_MAX)
+                && text.iter().any(|byte| *byte >= b' ')
+        }
+        _ => false,
+    };
+    is_utf16(line) || is_little_endian || is_big_endian
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -67,6 +89,28 @@ mod tests {
 
         assert_eq!(utf16.map(is_utf16), [true; 4]);
         assert_eq!(other.map(is_utf16), [false; 5]);
+    }
+
+    #[test]
+    fn wide_text_is_recognised_by_its_line_ends() {
+        let is_wide = |input: &[u8]| {
+            let end = input.iter().position(|byte| *byte == b'\n').unwrap();
+            starts_wide_text(&input[..end], &input[end + 1..])
+        };
+
+        for text in ["ключ:1\nключ:2\n", "1\n2\n3\n", "\nfirst\n", "鍵:1\n"] {
+            let utf16 = Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+            let utf32 = Vec::from_iter(text.chars().map(u32::from).flat_map(u32::to_le_bytes));
+            assert_eq!(
+                [&utf16[..], &utf32[..], text.as_bytes()].map(is_wide),
+                [true, true, false],
+                "{text}"
+            );
+        }
+        assert!(is_wide(&Vec::from_iter("ключ:1\n".encode_utf16().flat_map(u16::to_be_bytes))));
+        for binary in [&b"ab\n\0cd\n"[..], b"ab\n\0c\n", b"\0abc\n\0de", b"ab\0\n", b"\0\0\0\n"] {
+            assert!(!is_wide(binary), "{binary:?}");
+        }
     }
 
     #[test]

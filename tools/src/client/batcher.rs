@@ -19,7 +19,7 @@ use tokio::sync::mpsc::Sender;
 
 use super::framing::Framing;
 use super::partitioner::partition_of;
-use crate::lines::is_utf16;
+use crate::lines::{is_utf16, starts_wide_text};
 use crate::outcome::Refusal;
 
 /// A batch is sent once it reaches this size, even if it has fewer than `--batch` records.
@@ -155,14 +155,21 @@ impl Batcher {
     }
 
     /// Refuses text whose line ends or keys would be misread.
-    fn check_line(&self, input: &mut impl BufRead, number: u64, line: &[u8]) -> anyhow::Result<()> {
+    fn check_line(
+        &self,
+        input: &mut BufReader<impl Read>,
+        number: u64,
+        line: &[u8],
+    ) -> anyhow::Result<()> {
         // Without keys, a later line is binary data rather than the start of another file.
         let is_text = self.has_text_keys() || (self.framing == Framing::Lines && number == 1);
-        if is_text && is_utf16(line) {
+        let is_wide =
+            || if number == 1 { starts_wide_text(line, input.buffer()) } else { is_utf16(line) };
+        if is_text && is_wide() {
             bail!(Refusal(format!(
-                "line {number} of standard input is UTF-16, by its byte order mark or its zero \
-                 bytes; convert the input with `iconv -f UTF-16 -t UTF-8`, or send binary records \
-                 with --framed"
+                "line {number} of standard input is UTF-16 or UTF-32, by its byte order mark or its \
+                 zero bytes; convert the input with `iconv -f UTF-16 -t UTF-8`, or send binary \
+                 records with --framed"
             )));
         }
         if number == 1

@@ -12,7 +12,7 @@ use palisade_process::quantities::counted;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::sync::oneshot;
 
-use crate::lines::{is_utf16, read_line};
+use crate::lines::{read_line, starts_wide_text};
 use crate::outcome::{Outcome, Refusal, UnknownOutcome};
 use crate::signals::StopSignals;
 
@@ -84,7 +84,7 @@ fn batch_lines(
     let mut is_first = true;
     loop {
         let read = read_line(&mut input, &mut line).context("reading standard input");
-        if std::mem::take(&mut is_first) && is_utf16(&line) {
+        if std::mem::take(&mut is_first) && starts_wide_text(&line, input.buffer()) {
             let text = "standard input is UTF-16; convert it with `iconv -f UTF-16 -t UTF-8`";
             return batches.blocking_send(Err(anyhow!(Refusal(text.to_owned())))).ok();
         }
