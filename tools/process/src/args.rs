@@ -268,16 +268,18 @@ impl SidecarRunArgs {
             advertise: self.advertise.or(file.advertise),
             advertise_admin: self.advertise_admin.or(file.advertise_admin),
             peers: if self.peers.is_empty() { file.peers } else { self.peers },
-            join: self.join || file.join,
+            join: self.join || unless_set("PALISADE_JOIN", file.join),
             failure_domain: self.failure_domain.or(file.failure_domain),
-            allow_unflushed_syncs: self.allow_unflushed_syncs || file.allow_unflushed_syncs,
+            allow_unflushed_syncs: self.allow_unflushed_syncs
+                || unless_set("PALISADE_ALLOW_UNFLUSHED_SYNCS", file.allow_unflushed_syncs),
             profile: self.profile.or(file.profile),
             timings: TimingChanges::over(self.timings, file.timings),
             tls_ca: self.tls_ca.or(file.tls_ca),
             tls_cert: self.tls_cert.or(file.tls_cert),
             tls_key: self.tls_key.or(file.tls_key),
             tls_mode: self.tls_mode.or(file.tls_mode),
-            allow_anonymous: self.allow_anonymous || file.allow_anonymous,
+            allow_anonymous: self.allow_anonymous
+                || unless_set("PALISADE_ALLOW_ANONYMOUS", file.allow_anonymous),
             stop_within: self.stop_within.or(file.stop_within),
             ends_with_parent: self.ends_with_parent,
         }
@@ -305,23 +307,25 @@ impl NodeRunArgs {
             voter_listen: self.voter_listen.or(file.voter_listen),
             voter_admin_listen: self.voter_admin_listen.or(file.voter_admin_listen),
             voter_advertise_admin: self.voter_advertise_admin.or(file.voter_advertise_admin),
-            voter_join: self.voter_join || file.voter_join,
+            voter_join: self.voter_join || unless_set("PALISADE_VOTER_JOIN", file.voter_join),
             rack: self.rack.or(file.rack),
             host: self.host.or(file.host),
             cores: self.cores.or(file.cores),
             shards: self.shards.or(file.shards),
-            unpinned: self.unpinned || file.unpinned,
-            no_polling: self.no_polling || file.no_polling,
+            unpinned: self.unpinned || unless_set("PALISADE_UNPINNED", file.unpinned),
+            no_polling: self.no_polling || unless_set("PALISADE_NO_POLLING", file.no_polling),
             scrub_bytes_per_second: self.scrub_bytes_per_second.or(file.scrub_bytes_per_second),
             io: self.io.or(file.io),
-            allow_unflushed_syncs: self.allow_unflushed_syncs || file.allow_unflushed_syncs,
+            allow_unflushed_syncs: self.allow_unflushed_syncs
+                || unless_set("PALISADE_ALLOW_UNFLUSHED_SYNCS", file.allow_unflushed_syncs),
             profile: self.profile.or(file.profile),
             timings: TimingChanges::over(self.timings, file.timings),
             tls_ca: self.tls_ca.or(file.tls_ca),
             tls_cert: self.tls_cert.or(file.tls_cert),
             tls_key: self.tls_key.or(file.tls_key),
             tls_mode: self.tls_mode.or(file.tls_mode),
-            allow_anonymous: self.allow_anonymous || file.allow_anonymous,
+            allow_anonymous: self.allow_anonymous
+                || unless_set("PALISADE_ALLOW_ANONYMOUS", file.allow_anonymous),
             stop_within: self.stop_within.or(file.stop_within),
             ends_with_parent: self.ends_with_parent,
         }
@@ -396,6 +400,12 @@ impl TryFrom<String> for Peer {
     fn try_from(text: String) -> Result<Peer, String> {
         text.parse()
     }
+}
+
+/// Returns a switch of the configuration file, unless its environment variable overrides it. The
+/// parsed arguments cannot tell a variable that is `false` from one that is absent.
+fn unless_set(variable: &str, is_on_in_file: bool) -> bool {
+    is_on_in_file && std::env::var_os(variable).is_none_or(|value| value.is_empty())
 }
 
 /// Checks the syntax of `HOST:PORT`. The host is resolved later, when a connection is made.

@@ -67,3 +67,21 @@ fn invalid_name_ends_a_member_at_once() {
         }
     }
 }
+
+#[test]
+fn variable_withdraws_the_consent_of_the_file() {
+    let network = Network::new();
+    if !network.can_cut_or_skips("ports off loopback") {
+        return;
+    }
+    let pki = Pki::new();
+    let settings = format!("listen = '{}:7000'\nallow-anonymous = true", network.own_host());
+    std::fs::write(pki.path("open.toml"), settings).unwrap();
+    let mut command = program();
+    command.args(format!("{VOTER} --name m --config open.toml").split(' '));
+    command.current_dir(pki.path("")).env("PALISADE_ALLOW_ANONYMOUS", "false");
+
+    let (code, output) = output_of(&mut command, "");
+
+    assert!(code == 2 && output.contains("--allow-anonymous"), "{code} {output}");
+}
