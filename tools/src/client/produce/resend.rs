@@ -196,7 +196,8 @@ impl Resend<'_> {
         let text = format!(
             "epoch {run} of this producer has already stored input in {stream}, and {why}. Nothing \
              was appended. For new input, raise the epoch: --producer {id}:{later}. To resend, \
-             repeat the whole input with the same flags"
+             repeat the whole input with the same flags. If the earlier input ended too soon, send \
+             only the records that it lacked, under the raised epoch"
         );
         AnsweredRefusal::new("producer_reused", &text).into()
     }
