@@ -17,6 +17,7 @@ mod logs;
 mod losses;
 mod new_file;
 mod node;
+mod old_voters;
 mod op;
 mod partition;
 mod paused_retention;

@@ -15,7 +15,7 @@ use palisade_process::outcome::{Outcome, UsageError};
 use palisade_process::quantities::counted;
 use palisade_sidecar::admin::{
     AdminChange, ConfigureRequest, CreateQueueRequest, CreateStreamRequest, LogCompaction,
-    LogEntry, PartitionEntry, StreamHealth,
+    LogEntry, PartitionEntry, SafeguardRequest, StreamHealth,
 };
 use palisade_sidecar::types::{CompactionConfig, OperationId, QueueConfig, StreamKind};
 use serde::de::IntoDeserializer;
@@ -45,7 +45,7 @@ pub(crate) async fn run(command: &StreamCommand, json: bool) -> anyhow::Result<O
 }
 
 async fn create(args: &StreamCreateArgs, json: bool) -> anyhow::Result<Outcome> {
-    let request = CreateStreamRequest {
+    let mut request = CreateStreamRequest {
         name: args.name.clone(),
         kind: word("kind", &args.kind)?,
         partitions: args.partitions,
@@ -75,7 +75,9 @@ async fn create(args: &StreamCreateArgs, json: bool) -> anyhow::Result<Outcome> 
             Err(UsageError(text.to_owned()).into())
         }
         StreamKind::Log => {
+            let labels = crate::old_voters::fill_in(&mut request, &args.change.admin).await?;
             let mut request = ConfigureRequest::new(AdminChange::CreateStream(request));
+            request.labels.extend(labels);
             request.min_replicas = args.min_replicas;
             request.compaction = args.compact.then(|| compaction_of(&args.compaction));
             configure(request, &args.change, json).await
@@ -84,7 +86,7 @@ async fn create(args: &StreamCreateArgs, json: bool) -> anyhow::Result<Outcome> 
 }
 
 async fn create_queue(
-    stream: CreateStreamRequest,
+    mut stream: CreateStreamRequest,
     args: &StreamCreateArgs,
     json: bool,
 ) -> anyhow::Result<Outcome> {
@@ -97,11 +99,17 @@ async fn create_queue(
     let change = &args.change;
     let admin = &args.change.admin;
     let operation_id = change.operation_id.map(OperationId);
+    let labels = crate::old_voters::fill_in(&mut stream, admin).await?;
     let stream = CreateStreamRequest { dry_run: change.dry_run, operation_id, ..stream };
-    let answer = admin
-        .client()?
-        .create_queue(&CreateQueueRequest::new(stream, config), admin.deadline)
-        .await;
+    let request = CreateQueueRequest::new(stream, config);
+    let answer = if labels.is_empty() {
+        admin.client()?.create_queue(&request, admin.deadline).await
+    } else {
+        let mut labelled = SafeguardRequest::create_queue(&request, labels);
+        labelled.dry_run = change.dry_run;
+        labelled.operation_id = operation_id;
+        admin.client()?.safeguard(&labelled, admin.deadline).await
+    };
     print_answer(&answer.map_err(classify)?, json)
 }
 
@@ -283,6 +291,7 @@ async fn configure(
     // Voters of earlier releases have only the plain route.
     if request.replicas.or(request.ack_quorum).or(request.min_replicas).is_none()
         && request.compaction.is_none()
+        && request.labels.is_empty()
     {
         return submit_and_print(request.change, args, json).await;
     }
