@@ -96,8 +96,8 @@ pub struct RestoreArgs {
     /// Restore one stream under this name.
     #[arg(long = "as", value_name = "NAME")]
     pub rename: Option<String>,
-    /// The replicas of every stream [default: as saved; if fewer hosts are up, the rest are added
-    /// as hosts join].
+    /// The replicas of every stream [default: as saved; if the cluster has fewer hosts, the rest
+    /// are added as hosts join].
     #[arg(long, value_name = "N")]
     pub replicas: Option<u8>,
     /// The dead-letter stream of the restored queues [default: as saved, but none with --as].
