@@ -103,7 +103,9 @@ async fn without_a_majority_fail_closed_ends_with_the_lease_and_serve_settled_co
     cluster.start_voter(0).await;
     cluster.voters.leader().await;
     cluster.nodes[0].ready(TIMEOUT).await.unwrap();
-    append_retrying(&client, "closed", 0, "again").await;
+    // The lease may end once more during the append, so its retries must not store it twice.
+    let mut producer = ProducerClient::new(client.clone(), "closed", 0);
+    producer.append(batch(&[b"again"]), AppendOptions::default()).await.unwrap();
     assert_eq!(read_all(&client, "closed", 0).await, ["before", "again"]);
     cluster.stop().await;
 }
