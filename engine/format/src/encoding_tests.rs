@@ -37,6 +37,7 @@ fn record_with_a_value_or_a_false_header_is_no_tombstone() {
     assert_eq!(["", "true", "1"].map(|header| is_tombstone("", header)), [true; 3]);
     assert_eq!(["false", "0", "no"].map(|header| is_tombstone("", header)), [false; 3]);
     assert_eq!(["", "true"].map(|header| is_tombstone("tea", header)), [false; 2]);
+    assert!(is_tombstone("\r", ""), "input with CRLF has such tombstones");
 }
 
 #[test]

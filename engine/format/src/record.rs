@@ -84,14 +84,15 @@ impl<'a> Record<'a> {
         Record { headers: HeaderList::TombstonePairs(&[]), ..Record::new(&[]).with_key(key) }
     }
 
-    /// Returns whether the record deletes its key: its value is empty, and it has the header
-    /// [`TOMBSTONE_HEADER`] with the value `true`, `1` or none.
+    /// Returns whether the record deletes its key: its value is empty or a lone carriage return,
+    /// and it has the header [`TOMBSTONE_HEADER`] with the value `true`, `1` or none.
     #[must_use]
     pub fn is_tombstone(&self) -> bool {
         let marks_tombstone = |(name, value): (&str, &[u8])| {
             name == TOMBSTONE_HEADER && matches!(value, b"" | b"true" | b"1")
         };
-        self.value.is_empty() && self.headers().any(marks_tombstone)
+        // `palisade produce --tombstones` stores the carriage return of a line that ends in CRLF.
+        matches!(self.value, b"" | b"\r") && self.headers().any(marks_tombstone)
     }
 
     /// Sets the key. An empty key differs from no key.
