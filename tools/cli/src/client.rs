@@ -143,8 +143,7 @@ pub struct ConsumeArgs {
 fn parse_header(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((TOMBSTONE_HEADER, _)) => Err(format!(
-            "{TOMBSTONE_HEADER} makes a record a tombstone whatever its value; to delete keys, \
-             pass --tombstones"
+            "the header {TOMBSTONE_HEADER} is reserved; to delete keys, pass --tombstones"
         )),
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
         _ => Err("expected NAME=VALUE, such as `source=web`".to_owned()),

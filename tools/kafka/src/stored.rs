@@ -33,8 +33,10 @@ pub(crate) fn as_kafka(stored: &StoredBatch) -> Result<Option<(u64, Bytes)>, Err
     let mut builder = BatchBuilder::default();
     for (offset, record) in records? {
         let time = Some(record.timestamp()).filter(|it| it.0 > 0).unwrap_or(stored.append_time());
-        let value = Some(record.value()).filter(|_| !record.is_tombstone());
-        let headers = record.headers().filter(|(name, _)| *name != TOMBSTONE_HEADER);
+        let is_tombstone = record.is_tombstone();
+        let value = Some(record.value()).filter(|_| !is_tombstone);
+        let headers =
+            record.headers().filter(move |(name, _)| !is_tombstone || *name != TOMBSTONE_HEADER);
         builder.skip_to(i32::try_from(offset.0 - base).expect("it is in the batch"));
         builder.push((time.0 / 1000).cast_signed(), record.key(), value, headers);
     }
