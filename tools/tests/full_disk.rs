@@ -43,8 +43,6 @@ fn node_on_a_full_disk_serves_reads_and_refuses_appends() {
     let config = DataClientConfig::new(vec![cluster.address("n1")]);
     let connect = || DataClient::new(DataClientConfig { deadline: TIMEOUT, ..config.clone() });
     runtime.block_on(append(&connect(), b"before")).unwrap();
-    // A start replaces this counter, which needs no free space once it has been written twice.
-    cluster.until("the counter has its spare file", || disk.path().join("generation.new").exists());
 
     cluster.terminate("n1");
     let filler = disk.path().join("filler");
