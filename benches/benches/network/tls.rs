@@ -37,7 +37,7 @@ pub(crate) fn secured_node(directory: &Path) -> Node {
         Security::new(tls_of(Holder::Member(name, &[])))
     });
     let mut rights = Rights::default();
-    (rights.produce, rights.consume) = (vec!["tls".to_owned()], vec!["tls".to_owned()]);
+    (rights.produce, rights.consume) = (vec!["tls*".to_owned()], vec!["tls*".to_owned()]);
     let request = UserRequest::new(UserChange::Create(User::new("app", rights, None)));
     let access = cluster.members.nodes[0].access();
     cluster.voter_runtime.block_on(async {
