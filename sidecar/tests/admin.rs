@@ -281,6 +281,8 @@ async fn a_wiped_voter_does_not_show_an_empty_cluster() {
     assert!(matches!(listed, Err(AdminError::Refused { .. })), "{listed:?}");
     assert!(saved.starts_with("HTTP/1.1 503"), "{saved}");
     assert_eq!(others.streams(TWO_SECONDS).await.unwrap().len(), 1);
+    let wiped = cluster.running[0].as_ref().unwrap().role().clone();
+    until("it is rejected", || wiped.rejection().is_some()).await;
     assert!(alone.nodes(TWO_SECONDS).await.is_err());
     assert_eq!(alone.status(TWO_SECONDS).await.unwrap().seen_by, "v1");
     assert_first_voter_is_passed_over(&cluster, "orders").await;

@@ -24,6 +24,7 @@ use super::metrics::{self, MetricsText};
 use super::server::{Source, bad_request, problem};
 use super::source::{AGE_HEADER, PARTIAL_HEADER, Ready};
 use super::verdict::{VERDICT_PATH, Verdict};
+use super::voter_source::why_out;
 
 /// The most elections in one response.
 const ELECTIONS_LISTED_MAX: usize = 20;
@@ -134,10 +135,14 @@ pub(super) async fn list_config(State(source): State<Source>) -> Response {
 }
 
 pub(super) async fn list_nodes(State(source): State<Source>) -> Response {
-    match source.role() {
-        Some(_) => listed(&source, |_| source.status().nodes),
-        // No voter has answered. Through this node, a client can still find the owners.
-        None => partial(Json(source.status().nodes)),
+    if source.view().is_some() {
+        Json(source.status().nodes).into_response()
+    } else if source.role().and_then(why_out).is_some() {
+        no_metadata()
+    } else {
+        // Through a node that reaches no voter, a client can still find the owners. A program may
+        // wait for nodes at a voter whose cluster has yet to form.
+        partial(Json(source.status().nodes))
     }
 }
 

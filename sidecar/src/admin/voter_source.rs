@@ -284,7 +284,7 @@ async fn exempt_after(
 }
 
 /// Returns why a voter takes no part in its cluster, if it has halted or the others reject it.
-fn why_out(role: &MetadataRole) -> Option<String> {
+pub(super) fn why_out(role: &MetadataRole) -> Option<String> {
     role.halted().map(str::to_owned).or_else(|| role.rejection())
 }
 
