@@ -283,7 +283,7 @@ async fn exempt_after(
     }
 }
 
-/// Returns why a voter takes no part in its cluster, if it has halted or the others reject it.
+/// Returns the reason if this voter has halted, or if the other voters reject it.
 pub(super) fn why_out(role: &MetadataRole) -> Option<String> {
     role.halted().map(str::to_owned).or_else(|| role.rejection())
 }

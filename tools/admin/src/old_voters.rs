@@ -1,5 +1,5 @@
 //! Chooses the replicas of a new stream in place of a voter of release 0.4.0, which would give it
-//! one replica for good.
+//! one replica permanently.
 
 use palisade_cli::AdminArgs;
 use palisade_sidecar::admin::{CreateStreamRequest, NodeEntry};

@@ -114,7 +114,7 @@ async fn make_plan(admin: &AdminClient, deadline: Duration) -> Result<Plan, Admi
 }
 
 fn partition_of(PartitionHealth { entry, awaits_resizing, .. }: PartitionHealth) -> Partition {
-    // A move would fix the partition's present number of replicas for good.
+    // A move would pin the partition to its present number of replicas.
     let is_changing = awaits_resizing || !entry.joining.is_empty();
     let replicas = if entry.joining.is_empty() { entry.replicas } else { entry.joining };
     let stream = entry.name.rsplit_once('/').map_or(&*entry.name, |(name, _)| name).to_owned();
