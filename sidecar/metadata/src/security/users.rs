@@ -147,7 +147,13 @@ impl UserChange {
     /// Describes the change for the audit log, without the hashes of a token.
     #[doc(hidden)]
     pub fn without_hashes(&self) -> Value {
-        let describe = |User { name, rights, verifier }: &User| json!({ "name": name, "rights": rights, "has_token": verifier.is_some() });
+        let describe = |User { name, rights, verifier }: &User| {
+            json!({
+                "name": name,
+                "rights": rights,
+                "has_token": verifier.is_some()
+            })
+        };
         match self {
             UserChange::Create(user) => json!({ "create": describe(user) }),
             UserChange::Recreate(user) => json!({ "recreate": describe(user) }),
