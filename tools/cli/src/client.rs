@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use palisade_engine::Compression;
 use palisade_engine::compaction::TOMBSTONE_HEADER;
+use palisade_engine::queue::DELAY_HEADER;
 
 use super::{CredentialArgs, parse_address, parse_duration};
 use crate::Start;
@@ -145,6 +146,9 @@ fn parse_header(text: &str) -> Result<(String, String), String> {
         Some((TOMBSTONE_HEADER, _)) => Err(format!(
             "the header {TOMBSTONE_HEADER} is reserved; to delete keys, pass --tombstones"
         )),
+        Some((DELAY_HEADER, value)) if value.parse::<u64>().is_err() => {
+            Err(format!("{DELAY_HEADER} takes a number of milliseconds; or pass --delay 5s"))
+        }
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
         _ => Err("expected NAME=VALUE, such as `source=web`".to_owned()),
     }
@@ -214,6 +218,12 @@ mod tests {
     fn tombstone_header_is_refused() {
         assert!(parse_header("palisade-tombstone=no").unwrap_err().contains("--tombstones"));
         assert!(parse_header("tombstone=no").is_ok());
+    }
+
+    #[test]
+    fn delay_header_needs_a_number() {
+        assert!(parse_header("palisade-delay-ms=5s").unwrap_err().contains("--delay"));
+        assert!(parse_header("palisade-delay-ms=5000").is_ok());
     }
 
     #[test]
