@@ -78,6 +78,26 @@ fn deletion_names_the_nodes_that_are_down_and_succeeds_once_one_is_back() {
     assert_eq!(cluster.get("v2", "/v1/streams/orders").status, 200, "the new stream stays");
 }
 
+#[test]
+fn deletion_names_a_settled_owner_until_it_has_stopped_serving() {
+    const OPERATION: &str = "00000000-0000-0000-0000-000000000009";
+    let mut cluster = Cluster::formed(1, 1);
+    for name in ["orders", "other"] {
+        change(&cluster, &["v1"], &["stream", "create", name]);
+        append_one(&[cluster.address("n1")], name, "record");
+    }
+    let delete = ["stream", "delete", "orders", "--operation-id", OPERATION, "--deadline", "3s"];
+
+    cluster.pause("n1");
+    let unconfirmed = cluster.palisade(&["v1"], &delete);
+
+    assert_eq!((unconfirmed.code, &unconfirmed.json["unconfirmed"]), (4, &json!(["n1"])));
+    cluster.resume("n1");
+    assert_eq!(cluster.palisade(&["v1"], &delete).code, 0);
+    cluster.kill("n1");
+    change(&cluster, &["v1"], &["stream", "delete", "other"]);
+}
+
 /// A voter that has started from a snapshot knows the operation, but not the stream's replicas.
 #[test]
 fn repeated_deletion_still_waits_for_the_nodes_on_a_voter_that_has_it_from_a_snapshot() {

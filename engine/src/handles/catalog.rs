@@ -239,6 +239,10 @@ impl Catalog {
         self.by_id.values().filter(|record| !record.status.is_deleted())
     }
 
+    pub(super) fn records_of(&self, stream: StreamId) -> impl Iterator<Item = &PartitionRecord> {
+        self.by_id.range(all_of(stream)).map(|(_, record)| &**record)
+    }
+
     fn reserve(&mut self, name: &PartitionName, id: PartitionId) -> Entry {
         self.register_name(name, id);
         let creation = || Creation { name: name.clone(), requests: 0 };

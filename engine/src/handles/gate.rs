@@ -20,7 +20,7 @@ use crate::partition::{
     GateEvent, GateState, Grant, GrantError, GrantOutcome, HeldTerm, PromiseError, PromiseRequest,
     Promised, Renewal, SelfElectError,
 };
-use crate::shard::{Request, Sent};
+use crate::shard::{PartitionRecord, Request, Sent};
 
 /// A shard's loop runs at least ten times a second. A shard whose loop has not run for this long is
 /// stalled.
@@ -349,6 +349,21 @@ impl Gate {
         if let Some((record, _shard)) = self.engine.locate(&partition) {
             record.status.revoke(epoch);
         }
+    }
+
+    /// Like [`take_back`](Self::take_back), for each replica of a stream and every epoch of the term
+    /// that it has promised. Returns whether any of them may elect itself after a restart.
+    #[must_use]
+    pub fn take_back_stream(&self, stream: StreamId) -> bool {
+        self.engine.catalog(|catalog| {
+            let mut may_elect = false;
+            for PartitionRecord { status, .. } in catalog.records_of(stream) {
+                // A grant of that term may be on its way to the shard.
+                status.revoke(Epoch::from_packed(status.promised().packed() | u64::from(u32::MAX)));
+                may_elect |= !status.successors().is_empty();
+            }
+            may_elect
+        })
     }
 
     /// Returns whether the shard of a partition is stalled: its thread has been blocked for a

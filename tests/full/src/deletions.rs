@@ -1,4 +1,4 @@
-//! Checks that a `self-elect` stream whose deletion has succeeded never acknowledges a record again
+//! Checks that a stream whose deletion has succeeded never acknowledges a record again
 //! (`PROTOCOL.md` 38), and deletes such a stream just before the majority is lost.
 
 use std::time::Duration;
@@ -80,6 +80,9 @@ pub(crate) async fn delete_before_an_outage(
         Success::Admitted => matches!(answer, AdminAnswer::Admitted { .. }),
         Success::Committed => is_committed,
     };
+    if has_succeeded {
+        check_not_served(cluster, STREAM, id).await;
+    }
     restart_without_majority(cluster, &holders).await;
     for _ in 0..ELECTED_WITHIN_S {
         sleep(Duration::from_secs(1)).await;
@@ -99,12 +102,9 @@ pub(crate) async fn delete_before_an_outage(
 
 /// Creates the stream, and returns its id once it has a record.
 async fn create(cluster: &Cluster) -> anyhow::Result<u128> {
-    let stream = CreateStreamRequest {
-        name: STREAM.to_owned(),
-        replicas: 3,
-        policy: Some(Policy::SelfElect),
-        ..Default::default()
-    };
+    // Each has the default policy for its replicas: `self-elect`, or else `serve-settled`.
+    let replicas = [1, 2, 3, 3, 3][fastrand::usize(..5)];
+    let stream = CreateStreamRequest { name: STREAM.to_owned(), replicas, ..Default::default() };
     let change = AdminChange::CreateStream(stream);
     let mut request = ChangeRequest::new(change);
     let id = until(async || {

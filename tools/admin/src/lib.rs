@@ -183,7 +183,7 @@ fn print_answer(answer: &AdminAnswer, json: bool) -> anyhow::Result<Outcome> {
             if !json && !unconfirmed.is_empty() {
                 eprintln!(
                     "the stream's name is free, but {} have not deleted their replicas, and could \
-                     serve the stream again until they reach the voters. Bring them back, and \
+                     still serve the stream until they reach the voters. Bring them back, and \
                      repeat the request with --operation-id {operation_id}",
                     unconfirmed.join(", ")
                 );

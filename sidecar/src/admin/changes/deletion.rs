@@ -1,5 +1,5 @@
 //! Deletes a stream on a voter. The deletion is admitted only once the stream's replicas can no
-//! longer elect an owner, which is later than its commit (`PROTOCOL.md` 38).
+//! longer serve it, which is later than its commit (`PROTOCOL.md` 38).
 
 use std::time::Duration;
 

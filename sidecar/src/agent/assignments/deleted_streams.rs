@@ -9,13 +9,14 @@ use std::sync::Arc;
 use futures_util::stream::{self, StreamExt};
 use palisade_engine::Engine;
 use palisade_engine::error::ChangeError;
-use palisade_engine::id::PartitionId;
+use palisade_engine::id::{PartitionId, StreamId};
 use palisade_sidecar_metadata::timings::Timings;
 use palisade_sidecar_metadata::wire::session::FromNode;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use super::apply::{BUSY_ATTEMPTS_MAX, unless_stalled};
+use super::deletions::Removal;
 use super::state::Assignments;
 use crate::agent::context::NodeContext;
 use crate::agent::health::Health;
@@ -68,19 +69,38 @@ fn replicas(engine: &Engine) -> impl Iterator<Item = PartitionId> {
     here.chain(engine.missing_copies())
 }
 
-/// Carries out the deletions that the node is told of, and has each confirmed in a health report.
-/// It needs no session, and never returns.
-pub(crate) async fn keep_deleting(
-    context: &NodeContext,
-    assignments: &Assignments,
-    health: &Health,
-) {
+/// Carries out the deletions that the node is told of, and has each step confirmed in a health
+/// report. It needs no session, and never returns.
+pub(crate) async fn carry_out(context: &NodeContext, assignments: &Assignments, health: &Health) {
+    tokio::join!(
+        keep_fencing(context, assignments, health),
+        keep_deleting(context, assignments, health)
+    );
+}
+
+/// Stops serving each deleted stream. That takes no write, so it does not wait for the disk.
+async fn keep_fencing(context: &NodeContext, assignments: &Assignments, health: &Health) {
+    let deletions = &assignments.deletions;
+    let fence = |streams: &BTreeSet<u128>| {
+        let engine = context.engine().expect("a node takes deletions once its engine is open");
+        let gate = engine.gate();
+        // From here on, no further replica of these streams joins an epoch.
+        gate.set_deleted_streams(deletions.streams());
+        let electing = streams.iter().filter(|stream| gate.take_back_stream(StreamId(**stream)));
+        // The voters wait for the removal of replicas that could elect an owner.
+        if electing.count() > 0 { Removal::AtOnce } else { Removal::Batched }
+    };
+    loop {
+        deletions.fence_next(fence).await;
+        health.request_report();
+    }
+}
+
+async fn keep_deleting(context: &NodeContext, assignments: &Assignments, health: &Health) {
     let deletions = &assignments.deletions;
     loop {
-        let due = deletions.take_due().await;
+        let due = deletions.take_due(context.timings().renew).await;
         let engine = context.engine().expect("a node takes deletions once its engine is open");
-        // From here on, no replica of these streams joins an epoch unless it is listed below.
-        engine.gate().set_deleted_streams(deletions.streams());
         let mut deleted = delete(assignments, engine, due).await;
         // The list is stored last, because a full disk has room for it only now.
         if let Err(error) = deletions.store(&context.config().data_directory).await {

@@ -1,5 +1,5 @@
 //! [`Deletions`]: the deleted streams that this node knows of, and how far it has carried out each
-//! deletion.
+//! deletion: it is ordered, then fenced, and then finished.
 //!
 //! The list is kept in the [state file](crate::agent::directory::state_file) `deleted`. Without it,
 //! a peer that has missed a deletion would create a replica here again (`PROTOCOL.md` 38).
@@ -16,7 +16,7 @@ use palisade_sidecar_metadata::wire::encode_as;
 use palisade_sidecar_metadata::wire::session::health::LISTED_DELETIONS_MAX;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
 use crate::agent::directory::state_file;
@@ -27,13 +27,43 @@ const VERSION: u8 = 1;
 const FILE_NAME: &str = "deleted";
 /// How many deleted streams are remembered. Each deletion writes the whole list, at most 300 kB.
 const REMEMBERED_MAX: usize = 16_384;
-/// How long the health reports list a finished deletion. A voter that misses them asks again.
-const LISTED_FOR: Duration = Duration::from_secs(2);
+/// How long further health reports list a step of a deletion. A voter that misses them asks again.
+const LISTED_FOR: Duration = Duration::from_millis(50);
+
+/// When the replicas of fenced streams are deleted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Removal {
+    /// After a pause, so that many deletions share their durable writes.
+    #[default]
+    Batched,
+    /// A voter waits for it.
+    AtOnce,
+}
+
+/// The streams that have recently reached one step of their deletion, oldest first.
+#[derive(Debug, Default)]
+struct Recent(VecDeque<(u128, Instant)>);
+
+impl Recent {
+    fn add(&mut self, streams: &BTreeSet<u128>) {
+        let now = Instant::now();
+        self.0.extend(streams.iter().map(|stream| (*stream, now)));
+        self.0.drain(..self.0.len().saturating_sub(LISTED_DELETIONS_MAX));
+    }
+
+    /// Each stream is listed at least once, however late the report is.
+    fn list(&mut self) -> Vec<Uuid> {
+        let listed = self.0.iter().map(|(stream, _)| Uuid::from_u128(*stream)).collect();
+        self.0.retain(|(_, at)| at.elapsed() < LISTED_FOR);
+        listed
+    }
+}
 
 /// The deletions of one node. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Deletions {
     state: Arc<Mutex<State>>,
+    ordered: Arc<Notify>,
     changed: Arc<Notify>,
 }
 
@@ -53,12 +83,17 @@ struct State {
     deleted: BTreeSet<u128>,
     /// Whether the file differs from `list`.
     has_unstored_change: bool,
-    /// The streams whose replicas are yet to be deleted.
+    /// The streams whose epochs are yet to be ended.
+    unfenced: BTreeSet<u128>,
+    /// The streams that this node no longer serves, and of which it may still have replicas.
+    fenced: BTreeSet<u128>,
+    /// Those of `fenced` whose replicas are to be deleted next.
     pending: BTreeSet<u128>,
+    removal: Removal,
     /// Whether the replicas of the streams that were taken last are still being deleted.
     is_deleting: bool,
-    /// The streams without a replica here, and since when. The newest is last.
-    finished: VecDeque<(u128, Instant)>,
+    recently_fenced: Recent,
+    recently_finished: Recent,
 }
 
 impl Deletions {
@@ -95,7 +130,15 @@ impl Deletions {
     pub(crate) fn order(&self, streams: impl IntoIterator<Item = u128>) {
         let mut state = lock(&self.state);
         for stream in streams {
-            state.pending.insert(stream);
+            if state.fenced.contains(&stream) {
+                // The order is repeated, so somebody waits.
+                state.pending.insert(stream);
+                state.removal = Removal::AtOnce;
+                self.changed.notify_one();
+            } else {
+                state.unfenced.insert(stream);
+                self.ordered.notify_one();
+            }
             if state.deleted.insert(stream) {
                 state.list.streams.push_back(stream);
                 state.has_unstored_change = true;
@@ -105,8 +148,20 @@ impl Deletions {
             {
                 state.deleted.remove(&oldest);
             }
-            self.changed.notify_one();
         }
+    }
+
+    /// Waits for an order, and lets `fence` end the epochs of its streams.
+    pub(super) async fn fence_next(&self, fence: impl FnOnce(&BTreeSet<u128>) -> Removal) {
+        self.ordered.notified().await;
+        let streams = std::mem::take(&mut lock(&self.state).unfenced);
+        let removal = fence(&streams);
+        let mut state = lock(&self.state);
+        state.removal = state.removal.max(removal);
+        state.recently_fenced.add(&streams);
+        state.fenced.extend(&streams);
+        state.pending.extend(streams);
+        self.changed.notify_one();
     }
 
     /// Forgets the deleted streams after a metadata recovery, which may have brought them back.
@@ -128,7 +183,8 @@ impl Deletions {
         }
         // Even an empty list is stored, or a restart would take this lineage for a recovery.
         let list = List { lineage, streams: VecDeque::new() };
-        *state = State { list, has_unstored_change: true, ..State::default() };
+        let removal = Removal::AtOnce;
+        *state = State { list, has_unstored_change: true, removal, ..State::default() };
         self.changed.notify_one();
         had_any
     }
@@ -146,38 +202,41 @@ impl Deletions {
         lock(&self.state).is_deleting
     }
 
-    /// Waits for a change, and returns the streams whose replicas are to be deleted. Call
-    /// [`finish`](Self::finish) next.
-    pub(super) async fn take_due(&self) -> BTreeSet<u128> {
+    /// Waits for a change, and then for up to `batching` more. Returns the streams whose replicas
+    /// are to be deleted. Call [`finish`](Self::finish) next.
+    pub(super) async fn take_due(&self, batching: Duration) -> BTreeSet<u128> {
         self.changed.notified().await;
+        let until = Instant::now() + batching;
+        while lock(&self.state).removal == Removal::Batched
+            && timeout_at(until, self.changed.notified()).await.is_ok()
+        {}
         let mut state = lock(&self.state);
+        state.removal = Removal::Batched;
         state.is_deleting = true;
         std::mem::take(&mut state.pending)
     }
 
     /// Records the streams that were taken, are in the file, and have no replica here.
     pub(super) fn finish(&self, streams: &BTreeSet<u128>) {
-        let now = Instant::now();
         let mut state = lock(&self.state);
         state.is_deleting = false;
         state.pending.retain(|stream| !streams.contains(stream));
-        state.finished.retain(|(stream, _)| !streams.contains(stream));
-        state.finished.extend(streams.iter().map(|stream| (*stream, now)));
-        let excess = state.finished.len().saturating_sub(LISTED_DELETIONS_MAX);
-        state.finished.drain(..excess);
+        state.fenced.retain(|stream| !streams.contains(stream));
+        state.recently_finished.add(streams);
     }
 
-    /// Returns the deletions that a health report confirms.
-    pub(crate) fn confirmed(&self) -> Vec<Uuid> {
+    /// Returns the fenced and the finished deletions, for a health report.
+    pub(crate) fn confirmed(&self) -> (Vec<Uuid>, Vec<Uuid>) {
         let mut state = lock(&self.state);
-        state.finished.retain(|(_, at)| at.elapsed() < LISTED_FOR);
-        state.finished.iter().map(|(stream, _)| Uuid::from_u128(*stream)).collect()
+        (state.recently_fenced.list(), state.recently_finished.list())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const BATCHING: Duration = Duration::from_millis(500);
 
     async fn restart(deletions: &Deletions, directory: &Path) -> Deletions {
         deletions.store(directory).await.unwrap();
@@ -224,15 +283,35 @@ mod tests {
         assert!(deletions.is_deleted(1));
     }
 
-    #[tokio::test]
-    async fn only_a_finished_deletion_is_confirmed() {
+    #[tokio::test(start_paused = true)]
+    async fn deletion_is_confirmed_as_fenced_and_then_as_finished() {
+        let [one, two] = [1, 2].map(Uuid::from_u128);
         let deletions = Deletions::default();
         deletions.order([1, 2]);
-        assert_eq!(deletions.take_due().await, BTreeSet::from([1, 2]));
-        assert!(deletions.confirmed().is_empty());
+        assert_eq!(deletions.confirmed(), (vec![], vec![]));
+
+        deletions.fence_next(|_| Removal::Batched).await;
+        assert_eq!(deletions.take_due(BATCHING).await, BTreeSet::from([1, 2]));
+        assert_eq!(deletions.confirmed(), (vec![one, two], vec![]));
 
         deletions.finish(&BTreeSet::from([2]));
+        assert_eq!(deletions.confirmed(), (vec![], vec![two]));
+    }
 
-        assert_eq!(deletions.confirmed(), [Uuid::from_u128(2)]);
+    #[tokio::test(start_paused = true)]
+    async fn removal_waits_for_more_deletions_unless_a_voter_waits_for_it() {
+        let deletions = Deletions::default();
+        let wait_of = async |stream, removal, is_repeated: bool| {
+            deletions.order([stream]);
+            deletions.fence_next(|_| removal).await;
+            deletions.order(is_repeated.then_some(stream));
+            let began = Instant::now();
+            assert_eq!(deletions.take_due(BATCHING).await, BTreeSet::from([stream]));
+            began.elapsed()
+        };
+
+        assert_eq!(wait_of(1, Removal::AtOnce, false).await, Duration::ZERO);
+        assert_eq!(wait_of(2, Removal::Batched, false).await, BATCHING);
+        assert_eq!(wait_of(3, Removal::Batched, true).await, Duration::ZERO);
     }
 }

@@ -125,6 +125,7 @@ fn measure(
         [findings::check_space(name, disk, &load), monitor.load.queue_reserve.finding(name)];
     let blocked_port = findings::check_client_ports(name, monitor.health.client_ports());
     let held_back = monitor.health.held_back().finding();
+    let (fenced, deleted) = monitor.assignments.deletions.confirmed();
     HealthReport {
         applied: lags.applied,
         disk,
@@ -136,7 +137,8 @@ fn measure(
         follows_crash: monitor.health.follows_crash(),
         successions: successions::list(&monitor.context.owners().latest().successions),
         learners: monitor.assignments.learners(),
-        deleted: Some(monitor.assignments.deletions.confirmed()),
+        fenced,
+        deleted: Some(deleted),
         data_address: monitor.context.addresses().advertised_data(),
         admin_address: monitor.context.addresses().advertised_admin(),
         disk_stalled_ms: stalled.map(millis),

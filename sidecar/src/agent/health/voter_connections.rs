@@ -91,6 +91,9 @@ struct VoterConnection {
     stream: Stream,
     hello: Hello,
     welcome: Welcome,
+    /// After an error, a late answer may still arrive. The connection stays open until another
+    /// replaces it, because the voter takes a close for the exit of this process.
+    is_usable: bool,
 }
 
 async fn keep_reporting(
@@ -101,13 +104,26 @@ async fn keep_reporting(
     name: watch::Sender<String>,
 ) {
     let mut reports = health.watch_reports();
-    let mut open = None;
+    let mut open: Option<VoterConnection> = None;
     loop {
-        match report(&context, &health, &deletions, &address, open.take()).await {
-            Ok(connection) => {
-                name.send_replace(connection.welcome.name.clone());
-                open = Some(connection);
-            }
+        let reporting = async {
+            let hello = hello_of(&context);
+            // The voter attributes reports to the incarnation in the connection's hello.
+            let connection = match &mut open {
+                Some(connection) if connection.is_usable && connection.hello == hello => connection,
+                replaced => {
+                    let opening =
+                        connect::open(context.connector(), &address, &hello, ANSWER_WITHIN);
+                    let (stream, welcome) = opening.await?;
+                    replaced.insert(VoterConnection { stream, hello, welcome, is_usable: true })
+                }
+            };
+            let reported = report(&context, &health, &deletions, connection).await;
+            connection.is_usable = reported.is_ok();
+            reported.map(|()| connection.welcome.name.clone())
+        };
+        match reporting.await {
+            Ok(voter) => _ = name.send_replace(voter),
             Err(error) => tracing::debug!(address, %error, "cannot send a health report"),
         }
         if reports.changed().await.is_err() {
@@ -116,25 +132,13 @@ async fn keep_reporting(
     }
 }
 
-/// Sends the latest report. A connection that fails is dropped, because its answer may still
-/// arrive.
+/// Sends the latest report.
 async fn report(
     context: &NodeContext,
     health: &Health,
     deletions: &Deletions,
-    address: &str,
-    open: Option<VoterConnection>,
-) -> Result<VoterConnection, ConnectError> {
-    let hello = hello_of(context);
-    // The voter attributes reports to the incarnation in the connection's hello.
-    let mut connection = match open.filter(|connection| connection.hello == hello) {
-        Some(connection) => connection,
-        None => {
-            let opening = connect::open(context.connector(), address, &hello, ANSWER_WITHIN);
-            let (stream, welcome) = opening.await?;
-            VoterConnection { stream, hello, welcome }
-        }
-    };
+    connection: &mut VoterConnection,
+) -> Result<(), ConnectError> {
     if !connection.welcome.speaks_v10() {
         return Err(WireError::Unexpected { expected: "a voter of wire version 10" }.into());
     }
@@ -163,5 +167,5 @@ async fn report(
         let reported = BootedAt::of(Duration::from_millis(time_ms), sent + round_trip / 2);
         health.learn_time(&connection.welcome.name, reported, now);
     }
-    Ok(connection)
+    Ok(())
 }

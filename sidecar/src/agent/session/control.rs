@@ -66,7 +66,7 @@ pub(crate) async fn run(control: ControlSession) {
     let ControlSession { context, assignments, health, .. } = &control;
     tokio::select! {
         () = keep_session_open(&control) => {}
-        () = deleted_streams::keep_deleting(context, assignments, health) => {}
+        () = deleted_streams::carry_out(context, assignments, health) => {}
     }
 }
 

@@ -1,13 +1,13 @@
 //! The replica sets of the streams that were deleted last. The metadata forgets a stream's sets
-//! with its deletion, but the deletion is complete only once those sets are sealed (`PROTOCOL.md`
-//! 38). Nothing here is stored or replicated.
+//! with its deletion, but the deletion is complete only once those sets serve no more
+//! (`PROTOCOL.md` 38). Nothing here is stored or replicated.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use palisade_sidecar_metadata::state::{
-    AnyProposal, Command, Duty, GROUPS_SUFFIX, NodeId, OperationId, Partition, Policy, Proposal,
-    Stream, StreamRole, View,
+    AnyProposal, Command, Descriptor, Duty, GROUPS_SUFFIX, NodeId, OperationId, Partition, Policy,
+    Proposal, Stream, StreamRole, View,
 };
 use uuid::Uuid;
 
@@ -25,6 +25,8 @@ pub(crate) struct Deletion {
     pub(crate) holders: BTreeSet<NodeId>,
     /// The replica sets that could elect an owner, each with its ack quorum.
     electing_sets: BTreeSet<(BTreeSet<NodeId>, u8)>,
+    /// The owners of the other partitions, if they would go on without the voters.
+    pub(crate) settled_owners: BTreeSet<NodeId>,
 }
 
 /// A deletion as the log has it.
@@ -65,22 +67,28 @@ impl Deletion {
             view.nodes().filter(|node| !matches!(node.duty, Duty::Waiting | Duty::Retired));
         let holders: BTreeSet<_> = members.map(|node| node.id).collect();
         let electing_sets = [(holders.clone(), SELF_ELECT_ACK_QUORUM_MIN)].into();
-        Deletion { streams, holders, electing_sets }
+        Deletion { streams, settled_owners: BTreeSet::new(), holders, electing_sets }
     }
 
     fn add(&mut self, partition: &Partition) {
         self.holders.extend(partition.holders());
         // Until a term has an owner, its replicas may still follow the policy of an earlier term.
         let has_earlier_policy = partition.owner().is_none() && partition.descriptor.term > 1;
-        if partition.descriptor.policy != Policy::SelfElect && !has_earlier_policy {
-            return;
-        }
-        for (members, ack_quorum) in partition.open_sets() {
-            if ack_quorum >= SELF_ELECT_ACK_QUORUM_MIN && usize::from(ack_quorum) < members.len() {
+        let Descriptor { policy, replica_set, ack_quorum, .. } = &partition.descriptor;
+        if *policy == Policy::SelfElect || has_earlier_policy {
+            let sets = partition.open_sets().into_iter();
+            for (members, ack_quorum) in sets.filter(|(set, quorum)| can_elect(set.len(), *quorum))
+            {
                 let nodes = members.into_iter().map(|(node, _)| node).collect();
                 self.electing_sets.insert((nodes, ack_quorum));
             }
         }
+        let is_settled = match policy {
+            Policy::FailClosed => false,
+            Policy::ServeSettled => true,
+            Policy::SelfElect => !can_elect(replica_set.len(), *ack_quorum),
+        };
+        self.settled_owners.extend(partition.owner().filter(|_| is_settled));
     }
 
     /// Returns the nodes that could still form an ack quorum, if the `unconfirmed` nodes have kept
@@ -95,6 +103,10 @@ impl Deletion {
         }
         able
     }
+}
+
+fn can_elect(members: usize, ack_quorum: u8) -> bool {
+    ack_quorum >= SELF_ELECT_ACK_QUORUM_MIN && usize::from(ack_quorum) < members
 }
 
 impl LoggedDeletion {

@@ -156,7 +156,7 @@ fn outcome(answer: &AdminAnswer) -> Result<(), Failure> {
         AdminAnswer::Unknown { unconfirmed, .. } if !unconfirmed.is_empty() => {
             Err(unavailable(format!(
                 "the topic's name is free, but the brokers {} have not deleted their replicas, and \
-                 could serve the topic again until they reach the voters",
+                 could still serve the topic until they reach the voters",
                 unconfirmed.join(", ")
             )))
         }

@@ -101,6 +101,9 @@ pub struct HealthReport {
     /// replica left. `None` from a node of release 0.4.0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deleted: Option<Vec<Uuid>>,
+    /// The deleted streams that this process has recently stopped serving.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub fenced: Vec<Uuid>,
 }
 
 /// Some partitions of one stream that a node serves in one self-elected epoch.
@@ -246,7 +249,8 @@ mod tests {
         r#""epoch":1,"indexes":[9]}],"learners":[{"partition":"#,
         r#"{"stream":"00000000-0000-0000-0000-000000000008","index":9},"node":4,"#,
         r#""copied_records":1,"total_records":2}],"#,
-        r#""deleted":["00000000-0000-0000-0000-000000000008"]}"#,
+        r#""deleted":["00000000-0000-0000-0000-000000000008"],"#,
+        r#""fenced":["00000000-0000-0000-0000-000000000009"]}"#,
     );
 
     #[test]

@@ -133,6 +133,7 @@ impl HealthBoard {
         if let Some(known) = lock(&self.reports).get_mut(&node) {
             known.is_closed |= Arc::ptr_eq(&known.report, report);
         }
+        self.deletions.wake();
     }
 
     pub(super) fn latest(&self, node: NodeId) -> Option<Received> {

@@ -17,41 +17,56 @@ use super::board::Received;
 use crate::member::metadata_role::MetadataRole;
 use crate::raft::{Deletion, LoggedDeletion};
 
+/// The leader's push usually arrives within this time, so a deletion is repeated only after it.
+const REPEAT_AFTER: Duration = Duration::from_millis(50);
+
+#[derive(Debug)]
+struct Awaited {
+    deletion: Deletion,
+    since: Instant,
+}
+
 /// The deletions for which callers wait on this voter.
 #[derive(Debug, Default)]
 pub(super) struct AwaitedDeletions {
     /// Each caller holds the only strong reference to its entry.
-    awaited: Mutex<Vec<Weak<Deletion>>>,
+    awaited: Mutex<Vec<Weak<Awaited>>>,
     reported: Notify,
 }
 
 impl AwaitedDeletions {
-    /// Wakes the callers if a stored report may confirm a deletion. Returns the streams that the
-    /// node has yet to confirm.
+    /// Lets the callers examine the stored reports again.
+    pub(super) fn wake(&self) {
+        self.reported.notify_waiters();
+    }
+
+    /// Takes note of a stored report. Returns the streams that the node should have confirmed by
+    /// now.
     pub(super) fn answer(&self, node: NodeId, report: &HealthReport) -> Vec<Uuid> {
-        let awaited: Vec<_> = self.lock().iter().filter_map(Weak::upgrade).collect();
-        if report.deleted.as_ref().is_none_or(|deleted| !deleted.is_empty()) {
-            self.reported.notify_waiters();
+        let mut held: Vec<_> = self.lock().iter().filter_map(Weak::upgrade).collect();
+        held.retain(|awaited| awaited.deletion.holders.contains(&node));
+        if !held.is_empty() {
+            self.wake();
         }
         let Some(deleted) = &report.deleted else { return Vec::new() };
-        let held = awaited.iter().filter(|deletion| deletion.holders.contains(&node));
-        let streams = held.flat_map(|deletion| &deletion.streams);
+        let overdue = held.iter().filter(|awaited| awaited.since.elapsed() >= REPEAT_AFTER);
+        let streams = overdue.flat_map(|awaited| &awaited.deletion.streams);
         let unconfirmed = streams.filter(|stream| !deleted.contains(stream));
         unconfirmed.take(ORDERED_DELETIONS_MAX).copied().collect()
     }
 
     /// The deletion is awaited until the result is dropped.
-    fn add(&self, deletion: Deletion) -> Arc<Deletion> {
-        let deletion = Arc::new(deletion);
-        self.lock().push(Arc::downgrade(&deletion));
-        deletion
+    fn add(&self, deletion: Deletion) -> Arc<Awaited> {
+        let awaited = Arc::new(Awaited { deletion, since: Instant::now() });
+        self.lock().push(Arc::downgrade(&awaited));
+        awaited
     }
 
-    fn lock(&self) -> MutexGuard<'_, Vec<Weak<Deletion>>> {
+    fn lock(&self) -> MutexGuard<'_, Vec<Weak<Awaited>>> {
         // The list is valid at every step, so a poisoned lock is safe to use.
-        let mut awaited = self.awaited.lock().unwrap_or_else(PoisonError::into_inner);
-        awaited.retain(|deletion| deletion.strong_count() > 0);
-        awaited
+        let mut all = self.awaited.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|awaited| awaited.strong_count() > 0);
+        all
     }
 }
 
@@ -77,8 +92,7 @@ impl MetadataRole {
         index: u64,
         within: Duration,
     ) -> Result<(), Vec<String>> {
-        let began = Instant::now();
-        let until = began + within;
+        let until = Instant::now() + within;
         let deletion = match self.logged_deletion(operation) {
             Some(logged) => Deletion::clone(&logged.deletion),
             None => {
@@ -89,33 +103,30 @@ impl MetadataRole {
             }
         };
         let board = &self.voter.health_reports;
-        let deletion = board.deletions.add(deletion);
-        // An owner that is not needed for the seal serves reads until it has deleted its replica
-        // too, so the nodes that are up get a moment more.
-        let stragglers_until = until.min(began + self.timings().renew);
-        let mut unconfirmed = deletion.holders.clone();
+        let awaited = board.deletions.add(deletion);
+        let deletion = &awaited.deletion;
+        let mut with_replicas = deletion.holders.clone();
+        let mut serving = deletion.settled_owners.clone();
         loop {
             let reported = board.deletions.reported.notified();
-            let mut has_stragglers = false;
-            unconfirmed.retain(|node| {
-                let Some(received) = self.registered_report(*node) else { return true };
-                let is_confirmed = confirms(&received, &deletion, began);
-                let is_up = received.is_current(self.voter.report_fresh_for());
-                has_stragglers |= is_up && !is_confirmed;
-                !is_confirmed
-            });
-            let able = deletion.able_to_serve(&unconfirmed);
-            let wait_until = if able.is_empty() { stragglers_until } else { until };
-            if able.is_empty() && (!has_stragglers || Instant::now() >= wait_until) {
+            let progress_of = |node: &NodeId| {
+                let received = self.registered_report(*node);
+                received.map_or(Progress::Unknown, |last| Progress::of(&last, &awaited))
+            };
+            with_replicas.retain(|node| progress_of(node) != Progress::Deleted);
+            serving.retain(|node| progress_of(node) == Progress::Unknown);
+            let mut able = deletion.able_to_serve(&with_replicas);
+            able.extend(&serving);
+            if able.is_empty() {
                 return Ok(());
             }
-            if Instant::now() >= wait_until {
+            if Instant::now() >= until {
                 let view = self.view();
                 let names: BTreeSet<_> = able.iter().map(|node| view.node_name(*node)).collect();
                 return Err(names.into_iter().collect());
             }
             // The next round tells a timeout from a report.
-            let _ = timeout_at(wait_until, reported).await;
+            let _ = timeout_at(until, reported).await;
         }
     }
 
@@ -135,12 +146,34 @@ impl MetadataRole {
     }
 }
 
-/// A node of release 0.4.0 cannot confirm a deletion. It carries out the leader's push, so it
-/// counts once it has shown that it is up.
-fn confirms(received: &Received, deletion: &Deletion, awaited_since: Instant) -> bool {
-    match &received.report.deleted {
-        Some(deleted) => deletion.streams.iter().all(|stream| deleted.contains(stream)),
-        None => received.at > awaited_since,
+/// How far a node has carried out a deletion.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Progress {
+    Unknown,
+    /// The node serves the stream no more. Its replicas could still elect an owner after a restart.
+    Fenced,
+    Deleted,
+}
+
+impl Progress {
+    fn of(received: &Received, awaited: &Awaited) -> Progress {
+        let HealthReport { deleted, fenced, .. } = &*received.report;
+        let mut left = awaited.deletion.streams.clone();
+        match deleted {
+            Some(deleted) => left.retain(|stream| !deleted.contains(stream)),
+            // A node of release 0.4.0 cannot confirm a deletion. It carries out the leader's push,
+            // so it counts once it has shown that it is up.
+            None if received.at > awaited.since => left.clear(),
+            None => {}
+        }
+        if left.is_empty() {
+            Progress::Deleted
+        } else if received.is_closed || left.iter().all(|stream| fenced.contains(stream)) {
+            // The epochs of a process end with it.
+            Progress::Fenced
+        } else {
+            Progress::Unknown
+        }
     }
 }
 
@@ -148,8 +181,8 @@ fn confirms(received: &Received, deletion: &Deletion, awaited_since: Instant) ->
 mod tests {
     use super::*;
 
-    #[test]
-    fn holder_is_told_of_an_awaited_deletion_until_it_confirms_or_the_caller_leaves() {
+    #[tokio::test(start_paused = true)]
+    async fn holder_is_told_of_an_awaited_deletion_until_it_confirms_or_the_caller_leaves() {
         let stream = Uuid::from_u128(7);
         let mut deletion = Deletion::default();
         deletion.streams.push(stream);
@@ -160,6 +193,8 @@ mod tests {
         };
 
         let awaited = deletions.add(deletion);
+        assert!(answer(1, Some(Vec::new())).is_empty(), "the leader's push is on its way");
+        tokio::time::advance(REPEAT_AFTER).await;
 
         assert_eq!(answer(1, Some(Vec::new())), [stream]);
         assert!(answer(1, Some(vec![stream])).is_empty());
