@@ -102,8 +102,11 @@ async fn streams_are_created_listed_shown_and_deleted_through_any_voter() {
     assert_eq!((shown.kind, shown.policy), (StreamKind::Log, Policy::ServeSettled));
     let stale = client.delete_stream("orders", Some(shown.version + 1), TIMEOUT).await.unwrap();
     assert!(matches!(stale, AdminAnswer::Refused { reason, .. } if reason == "version_mismatch"));
-    let deleted = client.delete_stream("orders", Some(shown.version), TIMEOUT).await.unwrap();
-    assert!(matches!(deleted, AdminAnswer::Admitted { .. }), "{deleted:?}");
+    // The owner never reports, so the deletion commits without succeeding.
+    let within = 3 * TWO_SECONDS;
+    let deleted = client.delete_stream("orders", Some(shown.version), within).await.unwrap();
+    let AdminAnswer::Unknown { unconfirmed, .. } = deleted else { panic!("{deleted:?}") };
+    assert_eq!(unconfirmed, ["n1"]);
     let last = AdminClient::new(vec![cluster.url(2)]);
     let gone = last.delete_stream("orders", None, TIMEOUT).await.unwrap();
     assert!(matches!(gone, AdminAnswer::Refused { reason, .. } if reason == "stream_not_found"));

@@ -1,5 +1,5 @@
-//! `palisade stream delete`: says what will be lost, and waits until the nodes have deleted enough
-//! replicas.
+//! `palisade stream delete`: says what will be lost, and waits until the nodes can no longer
+//! serve the stream.
 
 use std::time::Duration;
 

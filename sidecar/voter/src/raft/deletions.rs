@@ -56,8 +56,8 @@ impl Deletion {
         deletion
     }
 
-    /// Describes the deletion at a log index that this voter does not remember. Any two nodes may
-    /// then be an ack quorum.
+    /// Describes the deletion at a log index that this voter does not remember. Any node may then
+    /// be an owner, and any two an ack quorum.
     pub(crate) fn with_unknown_sets(index: u64, view: &View) -> Deletion {
         let streams = view.deleted_at(index);
         if streams.is_empty() {
@@ -67,7 +67,7 @@ impl Deletion {
             view.nodes().filter(|node| !matches!(node.duty, Duty::Waiting | Duty::Retired));
         let holders: BTreeSet<_> = members.map(|node| node.id).collect();
         let electing_sets = [(holders.clone(), SELF_ELECT_ACK_QUORUM_MIN)].into();
-        Deletion { streams, settled_owners: BTreeSet::new(), holders, electing_sets }
+        Deletion { streams, settled_owners: holders.clone(), holders, electing_sets }
     }
 
     fn add(&mut self, partition: &Partition) {
@@ -88,7 +88,12 @@ impl Deletion {
             Policy::ServeSettled => true,
             Policy::SelfElect => !can_elect(replica_set.len(), *ack_quorum),
         };
-        self.settled_owners.extend(partition.owner().filter(|_| is_settled));
+        // A deposed owner goes on until it hears of the election.
+        let deposed = partition.deposed.filter(|deposed| deposed.policy == Policy::ServeSettled);
+        let owner =
+            partition.owner().filter(|_| is_settled).or(deposed.map(|deposed| deposed.node));
+        self.settled_owners.extend(owner);
+        self.holders.extend(owner);
     }
 
     /// Returns the nodes that could still form an ack quorum, if the `unconfirmed` nodes have kept
