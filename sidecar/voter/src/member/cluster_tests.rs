@@ -21,7 +21,6 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::MetadataRole;
 use super::config::{StartError, VoterConfig};
-use super::proposer::ENTRIES_IN_FLIGHT_MAX;
 use crate::raft::{Hello, HelloAnswer, decode_snapshot, encode_snapshot, read_frame, write_frame};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -271,10 +270,10 @@ async fn voter_with_a_damaged_snapshot_does_not_start() {
     group.admit(leader, 1).await;
 }
 
-// A leader is isolated with the maximum number of entries in flight. A snapshot then replaces its
-// log, and openraft never completes those writes.
+// A leader is isolated with an entry in flight. A snapshot then replaces its log, and openraft never
+// completes that write.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn entries_replaced_by_a_snapshot_release_their_in_flight_permits() {
+async fn entry_replaced_by_a_snapshot_does_not_block_later_ones() {
     let mut group = Group::start().await;
     let cut_off = group.leader().await;
     let index = group.admit(cut_off, 1).await;
@@ -283,9 +282,7 @@ async fn entries_replaced_by_a_snapshot_release_their_in_flight_permits() {
     group.stop_one(others[0]).await;
     group.stop_one(others[1]).await;
     let voter = &group.role(cut_off).voter;
-    for _ in 0..ENTRIES_IN_FLIGHT_MAX {
-        assert!(!voter.commits_barrier(Duration::from_millis(20)).await);
-    }
+    assert!(!voter.commits_barrier(Duration::from_millis(80)).await);
 
     let (meta, mut view) = decode_snapshot(&voter.node.machine().encode_now()).unwrap();
     let term = voter.node.metrics().borrow().current_term + 1;

@@ -100,6 +100,11 @@ impl ProposalBatches {
         assert!(!proposals.is_empty(), "an entry holds at least one proposal");
         Some((proposals, replies))
     }
+
+    /// Returns whether proposals wait that the last batch had no room for.
+    pub(crate) fn has_backlog(&self) -> bool {
+        !self.0.is_empty()
+    }
 }
 
 #[cfg(test)]
@@ -130,7 +135,9 @@ mod tests {
         let _replies = [(); 3].map(|()| queue.push(noop(), ENTRY_BYTES_TARGET / 2).unwrap());
 
         assert_eq!(batches.next_batch().await.unwrap().0.len(), 2);
+        assert!(batches.has_backlog());
         assert_eq!(batches.next_batch().await.unwrap().0.len(), 1);
+        assert!(!batches.has_backlog());
     }
 
     #[test]

@@ -13,7 +13,7 @@ use palisade_sidecar_metadata::state::{
     encode,
 };
 use palisade_sidecar_metadata::status::{Answer, VoterChange, VoterRequest};
-use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::context::{Route, VoterContext};
@@ -22,8 +22,8 @@ use crate::raft::{Change, ProposeAnswer, RaftId, Request, Response, VoterNode};
 
 /// The maximum encoded size of one command.
 const COMMAND_BYTES_MAX: usize = 256 << 10;
-/// The number of entries that may be in flight. At this limit, proposals accumulate in the queue.
-pub(crate) const ENTRIES_IN_FLIGHT_MAX: usize = 4;
+/// The number of full entries that may be in flight.
+const ENTRIES_IN_FLIGHT_MAX: usize = 4;
 /// A caller's deadline is capped at this value.
 pub(crate) const DEADLINE_MAX: Duration = Duration::from_secs(60);
 /// The polling interval for changes that send no notification.
@@ -389,20 +389,24 @@ fn operation_of(proposal: &AnyProposal) -> OperationId {
     }
 }
 
-/// Turns queued proposals into log entries, with a bounded number of entries in flight.
+/// Turns queued proposals into log entries. Each entry costs every voter a durable write, so
+/// proposals gather until the previous entry has committed, unless that one was full.
 pub(crate) async fn run_proposer(voter: Arc<VoterContext>, mut batches: ProposalBatches) {
-    let in_flight = Arc::new(Semaphore::new(ENTRIES_IN_FLIGHT_MAX));
-    loop {
-        let Ok(permit) = Arc::clone(&in_flight).acquire_owned().await else { return };
-        let Some((proposals, replies)) = batches.next_batch().await else { return };
+    let mut in_flight = JoinSet::new();
+    while let Some((proposals, replies)) = batches.next_batch().await {
+        let in_flight_max = if batches.has_backlog() { ENTRIES_IN_FLIGHT_MAX } else { 1 };
         let voter = Arc::clone(&voter);
-        tokio::spawn(async move {
-            let _permit = permit;
+        in_flight.spawn(async move {
             tokio::select! {
                 () = commit(&voter, proposals, replies) => {}
                 () = voter.lifecycle.stop_requested() => {}
             }
         });
+        while in_flight.len() >= in_flight_max {
+            if let Some(Err(error)) = in_flight.join_next().await {
+                tracing::error!(%error, "the outcome of an entry is unknown");
+            }
+        }
     }
 }
 
@@ -412,7 +416,7 @@ async fn commit(voter: &VoterContext, proposals: Vec<AnyProposal>, replies: Vec<
         biased;
         written = voter.node.raft().client_write(Change { proposals }) => written,
         // If a snapshot replaces the log, openraft never completes the write, and this entry would
-        // hold its in-flight permit forever.
+        // stay in flight forever.
         () = deposed(voter) => return,
     };
     match written {
