@@ -186,15 +186,22 @@ fn real_files_outgrow_the_arena_and_are_read_offline() {
     let world = RealWorld::new(TARGET);
     let slow = SlowPartitions::new(PARTITIONS, RECORD_BYTES).with_short_records(0.1);
     let (engine, partitions) = open(&world, &slow);
-
-    world.run(slow.append_rounds(&partitions, 200));
-
     if !has_bulk_files(&world) {
         return;
     }
+    let is_large =
+        |pack: &PathBuf| pack.metadata().is_ok_and(|file| file.len() > ARENA_BYTES as u64);
+
+    // A busy disk takes longer to create the larger files.
+    let mut records = 0;
+    while !files_with(&world, "pack").iter().any(is_large) {
+        assert!(records < 4_000, "the files do not outgrow the arena");
+        world.run(slow.append_rounds(&partitions, 200));
+        records += 200;
+    }
+
     world.run(slow.check(&engine));
     world.kill(engine);
-    assert!(bytes_of(&world, "pack").into_iter().max() > Some(ARENA_BYTES));
     let (sender, batches) = std::sync::mpsc::channel();
     offline::read(&world.directory(), &SlowPartitions::name(0), None, move |batch| {
         sender.send(batch.clone()).expect("the test listens");
@@ -204,7 +211,7 @@ fn real_files_outgrow_the_arena_and_are_read_offline() {
     let is_expected = |batch: palisade_engine::StoredBatch| {
         batch.iter().all(|(offset, record)| record == slow.record(0, offset.0))
     };
-    assert_eq!(batches.try_iter().map(is_expected).collect::<Vec<_>>(), [true; 200]);
+    assert_eq!(batches.try_iter().map(is_expected).collect::<Vec<_>>(), vec![true; records]);
     world.close(open(&world, &slow).0);
 }
 
