@@ -2,6 +2,7 @@
 
 use std::io::{BufRead, BufReader};
 
+use palisade_sidecar::StreamRoute;
 use serde_json::json;
 
 use crate::harness::Cluster;
@@ -24,7 +25,7 @@ fn cluster_with_a_group() -> Cluster {
 }
 
 #[test]
-fn group_is_not_joined_until_its_kafka_coordinator_answers() {
+fn only_a_group_of_a_kafka_topic_waits_for_its_kafka_coordinator() {
     let mut cluster = cluster_with_a_group();
     done(&cluster, "stream create __kafka_groups --partitions 8 --replicas 1", "");
     cluster.kill("n2");
@@ -33,6 +34,15 @@ fn group_is_not_joined_until_its_kafka_coordinator_answers() {
         !output_of(command(&cluster, reset), "").status.success()
     });
 
+    assert_eq!(done(&cluster, "consume s --group native --deadline 60s", ""), "first\n");
+
+    let labels = json!({StreamRoute::KAFKA_TOPIC_LABEL: ""});
+    let request = json!({"change": {"alter_stream": {"name": "s"}}, "labels": labels});
+    assert_eq!(cluster.post("v1", "/v1/configure", &request).status, 200);
+    cluster.until("n1 knows the label", || {
+        let consume = command(&cluster, "consume s --group native --deadline 5s");
+        !output_of(consume, "").status.success()
+    });
     let refused = output_of(command(&cluster, "consume s --group g --deadline 5s"), "");
 
     assert_eq!((refused.status.code(), &refused.stdout[..]), (Some(3), &b""[..]), "{refused:?}");

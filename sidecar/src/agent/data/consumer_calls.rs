@@ -17,6 +17,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::outbox::Batches;
 use super::shard_port::{READ_WAIT_MAX, ShardPort, TRANSACTION_WAIT};
+use crate::StreamRoute;
 use crate::agent::consumers::errors::{group_failed, queue_failed};
 use crate::agent::consumers::groups::GroupService;
 use crate::agent::consumers::{Hosted, voters};
@@ -93,13 +94,20 @@ async fn check_kafka_members(
     else {
         return Ok(());
     };
+    let is_join = matches!(call, GroupCall::Join { .. });
     let group = group.clone();
     let storage = storage.name().stream.to_string();
     let host = port.service.consumers.clone();
     let context = port.service.context.clone();
     let checking = async move {
         let stream = storage.strip_suffix(GROUPS_SUFFIX).unwrap_or(&storage);
-        host.kafka_members.check_none(&context, host.routes.subscribe(), &group, stream).await
+        let routes = host.routes();
+        let is_topic = || routes.current().stream(stream).is_some_and(StreamRoute::is_kafka_topic);
+        match host.kafka_members.check_none(&context, routes.clone(), &group, stream).await {
+            // An outage of Kafka's coordinators must not stop the consumers of other streams.
+            Err(DataError::Unavailable { .. }) if is_join && !is_topic() => Ok(()),
+            checked => checked,
+        }
     };
     port.service.consumers.off_shard(checking).await
 }
