@@ -179,7 +179,9 @@ impl Operator<'_> {
             }
             Action::Replace => replace_after(["1s", "3s", "never"][fastrand::usize(..3)]),
             Action::Drain => {
-                self.set_duty([Duty::Serving, Duty::Drained, Duty::Emptying][fastrand::usize(..3)])
+                // On two hosts, a coordinator of transactions continues alone too.
+                let last = if destroys_data(self.cluster) { Duty::Drained } else { Duty::Emptying };
+                self.set_duty([Duty::Serving, Duty::Drained, last][fastrand::usize(..3)])
             }
             Action::Voters => {
                 let name = Member::Voter(fastrand::u8(1..=3)).to_string();

@@ -9,7 +9,8 @@ use palisade_workload::target::ADMIN_DEADLINE;
 use tokio::time::{Instant, sleep};
 
 /// These describe the operator's choices, not the cluster's health.
-const ADVISORY_CODES: [&str; 3] = ["single_copy", "node_underused", "node_crashing"];
+const ADVISORY_CODES: [&str; 4] =
+    ["single_copy", "continues_on_one_disk", "node_underused", "node_crashing"];
 
 /// Some findings stay for a minute by design.
 const CLEARED_WITHIN: Duration = Duration::from_secs(70);
