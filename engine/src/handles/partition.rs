@@ -102,6 +102,14 @@ impl Partition {
         self.record.status.stable()
     }
 
+    /// Returns whether the replica is still reading its transactions after a restart or a loss of
+    /// records. Until then, the [stable offset](Self::stable_offset) may be lower than one that an
+    /// owner has reported, so a broker must not pass it on. Ask this first.
+    #[must_use]
+    pub fn is_replaying_transactions(&self) -> bool {
+        self.record.status.is_replaying()
+    }
+
     /// Returns the epoch in which this node owns the partition, if it does.
     #[must_use]
     pub fn epoch(&self) -> Option<Epoch> {
@@ -426,7 +434,8 @@ impl Partition {
     ///
     /// # Errors
     ///
-    /// Returns [`ReadError::Closed`] or [`ReadError::LeaseExpired`].
+    /// Returns [`ReadError::Closed`], [`ReadError::LeaseExpired`], or [`ReadError::Busy`] while the
+    /// replica is [replaying](Self::is_replaying_transactions) committed batches.
     pub async fn open_transactions(&self) -> Result<Vec<OpenTransaction>, ReadError> {
         self.query(Query::OpenTransactions).await
     }

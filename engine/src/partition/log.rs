@@ -148,7 +148,7 @@ impl PartitionLog {
     #[inline]
     pub(crate) fn publish_watermarks(&self, state: &LogState) {
         if let Some(table) = state.sequencer.transactions() {
-            self.status.set_first_unstable(table.first_unstable());
+            self.status.set_first_unstable(table.first_unstable(), table.unreplayed().is_some());
         }
         self.status.watermarks.publish(state.sequencer.watermarks());
     }

@@ -487,3 +487,29 @@ fn unclean_election_that_loses_an_end_leaves_its_transaction_open_everywhere() {
         });
     }
 }
+
+// A broker that passed this offset on would move its clients' end of the log back.
+#[test]
+fn low_stable_offset_after_a_restart_is_marked() {
+    let cluster = Cluster::new(1, 3);
+    let set = elect_first(&cluster);
+    cluster.run(async {
+        for number in 1..20 {
+            run(&cluster, 0, id(1, number), "tea", Commit).await;
+        }
+    });
+    let before = cluster.replica(0).stable_offset();
+    for node in ALL {
+        cluster.lose_power(node);
+        start(&cluster, node);
+    }
+    let owner = cluster.replica(0);
+    assert!(owner.is_replaying_transactions() && owner.stable_offset() < before);
+
+    cluster.run(async {
+        cluster.elect_and_wait(0, &set).await;
+        cluster.until(|| !owner.is_replaying_transactions()).await;
+    });
+
+    assert_eq!(owner.stable_offset(), before);
+}

@@ -45,6 +45,7 @@ pub(crate) struct SharedStatus {
     pub(crate) truncation_watches: TruncationWatches,
     /// One more than the first offset of an open transaction, or 0 if there is none.
     first_unstable: AtomicU64,
+    is_replaying: AtomicBool,
     has_transactions: AtomicBool,
     promised: AtomicU64,
     owned: AtomicU64,
@@ -99,9 +100,15 @@ impl SharedStatus {
     }
 
     /// Call this before the watermarks that it belongs to are published.
-    pub(crate) fn set_first_unstable(&self, first: Option<Offset>) {
+    pub(crate) fn set_first_unstable(&self, first: Option<Offset>, is_replaying: bool) {
         let stored = first.map_or(0, |first| first.0.saturating_add(1));
         self.first_unstable.store(stored, Ordering::Release);
+        self.is_replaying.store(is_replaying, Ordering::Release);
+    }
+
+    /// After `false`, [`stable`](Self::stable) returns an offset from after the replay.
+    pub(crate) fn is_replaying(&self) -> bool {
+        self.is_replaying.load(Ordering::Acquire)
     }
 
     /// The end of the committed records that no open transaction holds back.

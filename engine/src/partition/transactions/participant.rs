@@ -9,6 +9,7 @@ use palisade_engine_format::transaction::{Spans, TransactionId, control_batch};
 use palisade_engine_protocol::TransactionTerms;
 use palisade_engine_store::{ChangeError, LIMIT_RETRY_AFTER, ReadError};
 
+use super::{REPLAY_RETRY_AFTER, Replayer};
 use crate::partition::append::check_epoch;
 use crate::partition::{AppendError, PartitionLog};
 
@@ -90,6 +91,9 @@ impl Participant {
 
     /// Returns the open transactions among the committed batches, the oldest first.
     pub(crate) fn open(&self) -> Result<Vec<OpenTransaction>, ReadError> {
+        if Replayer(&self.0).start_if_due() {
+            return Err(ReadError::Busy { retry_after: REPLAY_RETRY_AFTER });
+        }
         let state = self.0.state.borrow();
         let log_start = state.sequencer.watermarks().log_start;
         self.0.check_read(&state, log_start)?;

@@ -329,12 +329,12 @@ impl Cursor {
         }
         let partition = self.partition().expect("it has not failed");
         // It is read first, so that it cannot have passed the high watermark.
-        let stable = partition.stable_offset();
+        let stable = (!partition.is_replaying_transactions()).then(|| partition.stable_offset());
         let watermarks = partition.watermarks();
         self.told_start = Some(watermarks.log_start);
         FetchedPartition {
             high_watermark: watermarks.committed.0.cast_signed(),
-            last_stable_offset: stable.0.cast_signed(),
+            last_stable_offset: stable.map_or(-1, |stable| stable.0.cast_signed()),
             log_start_offset: watermarks.log_start.0.cast_signed(),
             records: Records(parts),
             ..response

@@ -119,6 +119,10 @@ impl FetchSession {
             let serve = |key: &TopicKey, index| {
                 let (partition, epoch) =
                     cluster.served(table.stream_by_id(self.topics[key].access?), index)?;
+                // A client takes the stable offset for the end of the log.
+                if isolation == Isolation::Stable && partition.is_replaying_transactions() {
+                    return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+                }
                 Ok((partition.with_isolation(isolation), epoch))
             };
             cursor.seek(&mut self.subscription, serve);

@@ -17,6 +17,8 @@ const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 const HIGHEST_TIMESTAMP: i64 = -3;
 const HIGHEST_TIMESTAMP_SINCE: i16 = 7;
+/// Older clients know only `LEADER_NOT_AVAILABLE` (KIP-207).
+const OFFSET_NOT_AVAILABLE_SINCE: i16 = 5;
 /// The most partitions that one request searches at a time.
 const SEARCHES_MAX: usize = 16;
 
@@ -110,6 +112,11 @@ async fn list(
 ) -> Result<ListedOffset, ErrorCode> {
     let (partition, epoch, bounds) =
         call.cluster.confirmed(topic, asked.partition_index, asked.current_leader_epoch).await?;
+    let reads_stable = isolation == Isolation::Stable && asked.timestamp != EARLIEST;
+    if reads_stable && partition.is_replaying_transactions() {
+        let is_known = call.header.version >= OFFSET_NOT_AVAILABLE_SINCE;
+        return Err(if is_known { ErrorCode(78) } else { ErrorCode::LEADER_NOT_AVAILABLE });
+    }
     let partition = partition.with_isolation(isolation);
     let _permit = searches.acquire().await;
     let search = TimeSearch::new(&partition, call.decompressor);
