@@ -384,6 +384,7 @@ impl Groups {
         self.ends.recent().note(id);
         let step = move |task: &mut TableTask| {
             task.write(&Pending { table: task.table(), storage }.end(id, decision))?;
+            task.use_reserve();
             Ok::<_, StateError>(Pending { table: task.table(), storage }.has_any(id))
         };
         while self.state.run(step).await?? {}

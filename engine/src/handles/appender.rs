@@ -110,6 +110,18 @@ impl Appender {
         self.submit(batch, options, pair).await.map(Append::waiting)
     }
 
+    /// Like [`append`](Self::append), for a batch that helps to end a transaction.
+    pub(crate) async fn append_using_reserve(
+        &mut self,
+        batch: RecordBatch,
+    ) -> Result<Append, AppendError> {
+        let pair = |shard: &ShardHandle| {
+            let (reply, answer) = shard.appends.pair();
+            (AppendReply::new(reply).using_reserve(), answer)
+        };
+        self.submit(batch, AppendOptions::default(), pair).await.map(Append::waiting)
+    }
+
     /// Waits for room and submits the batch. `pair` returns a reply channel, and its other end.
     pub(super) async fn submit<T>(
         &mut self,

@@ -376,7 +376,10 @@ impl Partition {
         options: AppendOptions,
     ) -> Result<Appended, AppendError> {
         let (reply, answer) = self.shard.appends.pair();
-        let reply = AppendReply::new(reply).blocking();
+        let mut reply = AppendReply::new(reply).blocking();
+        if matches!(self.transaction, Some(TransactionTerms::End { .. })) {
+            reply = reply.using_reserve();
+        }
         let request = self.append_request(AppendBatch::CallerOwned(batch), options, reply);
         self.shard.send_when_room(request).await;
         Append::waiting(answer).await

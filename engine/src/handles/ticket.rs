@@ -65,7 +65,11 @@ pub(super) async fn end(
     if decision == Decision::Abort
         && let Some(DueList { batch, below, epoch }) = ask(partition, Query::DueAbortList).await?
     {
-        append(partition, batch, TransactionTerms::List { below }, epoch).await?;
+        match append(partition, batch, TransactionTerms::List { below }, epoch).await {
+            // Only the end may use the reserve. The next list has these aborts too.
+            Ok(_) | Err(AppendError::DiskFull { .. }) => {}
+            Err(error) => return Err(error),
+        }
     }
     let terms = TransactionTerms::End { producer: id.producer, number: id.number, decision };
     append(partition, control_batch(Bytes::new()), terms, partition.append_epoch).await

@@ -60,6 +60,8 @@ pub(crate) struct StateLog {
 struct Changes {
     body: Vec<u8>,
     count: usize,
+    /// One of the changes helps to end a transaction.
+    may_use_reserve: bool,
 }
 
 /// What some replies wait for.
@@ -113,6 +115,11 @@ impl StateLog {
         entry::push_pair(&mut self.unwritten.body, key, value);
         self.unwritten.count += 1;
         self.uncommitted_changes += 1;
+    }
+
+    /// Lets the next entry use the disk's reserve, if it has a change.
+    pub(super) fn use_reserve(&mut self) {
+        self.unwritten.may_use_reserve = self.unwritten.count > 0;
     }
 
     /// Calls `then` once every change so far is committed and this node is confirmed as the owner,
@@ -192,7 +199,7 @@ impl StateLog {
             return Ok(());
         }
         let step = if changes.count > 0 {
-            let appended = self.append(Kind::Changes, &changes.body).await;
+            let appended = self.append(Kind::Changes, &changes.body, changes.may_use_reserve).await;
             Step::Write(changes, appended.unwrap_or_else(|error| Box::pin(async { Err(error) })))
         } else {
             let ownership = self.ownership.clone();
@@ -327,13 +334,22 @@ impl StateLog {
         self.runtime.spawn(Box::pin(trim(partition, runtime, to)));
     }
 
-    async fn append(&mut self, kind: Kind, body: &[u8]) -> Result<Commit, StateError> {
+    async fn append(
+        &mut self,
+        kind: Kind,
+        body: &[u8],
+        may_use_reserve: bool,
+    ) -> Result<Commit, StateError> {
         let ownership = self.ownership.clone();
         let batch = entry::encode((self.purpose, ownership.epoch()), kind, body);
         let batch = batch.expect("the callers keep a body below the size of a batch");
         let bytes = batch.bytes();
         let asked = ownership.now();
-        let append = self.appender.append(batch, AppendOptions::default()).await?;
+        let append = if may_use_reserve {
+            self.appender.append_using_reserve(batch).await?
+        } else {
+            self.appender.append(batch, AppendOptions::default()).await?
+        };
         Ok(Box::pin(async move {
             let appended = append.await?;
             ownership.check_commit(appended, asked).map(|()| (appended.base_offset, bytes))
@@ -349,7 +365,7 @@ impl StateLog {
         self.refusal().cloned().map_or(Ok(()), Err)?;
         let mut commits = Vec::new();
         for (kind, body) in entries {
-            commits.push(self.append(kind, &body).await);
+            commits.push(self.append(kind, &body, false).await);
             if matches!(commits.last(), Some(Err(_))) {
                 break;
             }

@@ -148,6 +148,11 @@ impl TableTask {
         Ok(())
     }
 
+    /// Lets the changes so far use the disk's reserve, because they help to end a transaction.
+    pub(crate) fn use_reserve(&mut self) {
+        self.log.use_reserve();
+    }
+
     async fn snapshot(&mut self) -> Result<(), StateError> {
         self.log.snapshot(self.table.scan(&[], None)).await?;
         self.log.trim(None);

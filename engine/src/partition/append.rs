@@ -64,11 +64,14 @@ impl PartitionLog {
         terms: AppendTerms,
         reply: AppendReply,
     ) {
-        match self.check_admission(&batch, reply.is_ordered()) {
+        match self.check_admission(&batch, &reply) {
             Err(error) => self.reject(reply, error),
             Ok(Admission::Now) => _ = self.admit_or_retry(batch, terms, reply),
             Ok(Admission::Queued) => {
-                self.stored.want_space(batch.bytes());
+                self.want_space(batch.bytes(), reply.may_use_reserve());
+                if reply.may_use_reserve() {
+                    self.stored.open_reserve(batch.bytes());
+                }
                 let append = QueuedAppend { batch, terms, reply };
                 self.state
                     .borrow_mut()
@@ -186,8 +189,9 @@ impl PartitionLog {
     pub(crate) fn check_admission(
         &self,
         batch: &AppendBatch,
-        is_ordered: bool,
+        reply: &AppendReply,
     ) -> Result<Admission, AppendError> {
+        let is_ordered = reply.is_ordered();
         let state = self.state.borrow();
         let limits = &self.context.limits;
         self.stored.lifecycle().check_open()?;
@@ -208,13 +212,15 @@ impl PartitionLog {
         }
         if self.activity() == Activity::Admitting
             && state.pipeline.waiting() == 0
-            && self.stored.has_space(batch.bytes())
+            && self.has_space(batch.bytes(), || reply.may_use_reserve())
             && (self.context.load.appends.get() < limits.appends_in_flight_max || is_ordered)
             && self.stored.buffered_bytes() < limits.gathered_bytes_max
         {
             return Ok(Admission::Now);
         }
-        if let Some(no_space) = self.stored.lifecycle().no_space() {
+        if let Some(no_space) = self.stored.lifecycle().no_space()
+            && !(reply.may_use_reserve() && self.stored.has_reserve())
+        {
             return Err(disk_full(no_space));
         }
         if self.tasks.is_scheduled(Task::AdmitBeforeClose) {
@@ -230,6 +236,20 @@ impl PartitionLog {
             return Err(AppendError::Busy { retry_after: LIMIT_RETRY_AFTER });
         }
         Ok(Admission::Queued)
+    }
+
+    /// Returns whether the store can take an entry now.
+    #[inline]
+    pub(super) fn has_space(&self, bytes: usize, may_use_reserve: impl FnOnce() -> bool) -> bool {
+        self.stored.has_space(bytes) || (may_use_reserve() && self.stored.take_from_reserve(bytes))
+    }
+
+    pub(super) fn want_space(&self, bytes: usize, may_use_reserve: bool) {
+        if may_use_reserve {
+            self.stored.want_reserve(bytes)
+        } else {
+            self.stored.want_space(bytes)
+        }
     }
 
     /// The largest batch that this partition accepts: at most a quarter of the arena, which also
@@ -320,15 +340,17 @@ impl PartitionLog {
         loop {
             let append = {
                 let mut state = self.state.borrow_mut();
-                let Some(bytes) = state.pipeline.next_waiting_bytes() else { return };
+                let Some(next) = state.pipeline.next_waiting() else { return };
+                let bytes = next.batch.bytes();
+                let may_use_reserve = next.reply.may_use_reserve();
                 let is_full =
                     self.stored.buffered_bytes() >= self.context.limits.gathered_bytes_max;
                 if self.activity() != Activity::Admitting || is_full {
                     return;
                 }
-                if !self.stored.has_space(bytes) {
+                if !self.has_space(bytes, || may_use_reserve) {
                     drop(state);
-                    self.stored.want_space(bytes);
+                    self.want_space(bytes, may_use_reserve);
                     return;
                 }
                 state.pipeline.pop_waiting().expect("an append is waiting")
@@ -349,8 +371,26 @@ impl PartitionLog {
         }
     }
 
+    /// Rejects the queued appends, and opens the reserve for the entries that may use it.
     #[cold]
     pub(crate) fn reject_for_disk_full(&self, no_space: &NoSpace) {
+        self.status.set_disk_full(true);
+        let waiting = self.state.borrow_mut().pipeline.take_waiting();
+        for append in waiting {
+            if append.reply.may_use_reserve() {
+                self.stored.open_reserve(append.batch.bytes());
+                let spare = &self.context.load.spare_queues;
+                self.state.borrow_mut().pipeline.push_waiting(append, spare);
+            } else {
+                self.sub_appends_in_flight(1);
+                self.reject(append.reply, disk_full(no_space.clone()));
+            }
+        }
+        self.open_reserve_for_backlog();
+    }
+
+    #[cold]
+    pub(crate) fn reject_all_for_disk_full(&self, no_space: &NoSpace) {
         self.context.counters.disk_full.add(self.state.borrow().pipeline.waiting() as u64);
         self.status.set_disk_full(true);
         self.reject_queued(&disk_full(no_space.clone()));

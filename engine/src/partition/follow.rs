@@ -80,9 +80,31 @@ impl PartitionLog {
             return;
         }
         let lost_tail_target = append.committed;
+        let has_entries = !append.entries.parts.is_empty();
         let new = || Follower::new(epoch, lost_tail_target, outbox.clone());
         self.state.borrow_mut().role.follow(epoch, new).receive(append, outbox.clone());
         self.process_backlog();
+        if has_entries && self.status.is_disk_full() && self.stored.has_reserve() {
+            self.open_reserve_for_backlog();
+        }
+    }
+
+    /// Lets a follower with a full disk catch up as far as the last end of a transaction.
+    pub(super) fn open_reserve_for_backlog(&self) {
+        let state = self.state.borrow();
+        let Some(follower) = state.role.follower() else { return };
+        let bytes = follower.backlog().entries_up_to_end().map(|entry| entry.bytes.len()).sum();
+        if bytes > 0 {
+            self.stored.open_reserve(bytes);
+        }
+    }
+
+    /// Returns whether the end of a transaction waits for the first entry of `message`, which has
+    /// been taken out of the backlog.
+    fn precedes_end(&self, message: &PendingMessage) -> bool {
+        let has_end = |follower: &Follower| follower.backlog().entries_up_to_end().next().is_some();
+        message.entries.iter().rev().any(Entry::may_end_transaction)
+            || self.state.borrow().role.follower().is_some_and(has_end)
     }
 
     /// Returns the rejection for a message in `epoch`, or `None` if that is the promised epoch.
@@ -233,8 +255,9 @@ impl PartitionLog {
             }
             let bytes = entry.bytes.len();
             let is_full = self.stored.buffered_bytes() >= self.context.limits.gathered_bytes_max;
-            if is_full || !self.stored.has_space(bytes) {
-                self.stored.want_space(bytes);
+            let may_use_reserve = || self.stored.needs_reserve() && self.precedes_end(message);
+            if is_full || !self.has_space(bytes, may_use_reserve) {
+                self.want_space(bytes, may_use_reserve());
                 return Step::Blocked;
             }
             let Some(space) = self.stored.reserve_entry(entry.header.kind, bytes) else {

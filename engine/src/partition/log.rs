@@ -243,6 +243,7 @@ impl LogListener for PartitionLog {
                 self.apply_promise(epoch, descriptor.clone())
             }
             StoreEvent::DiskFull(Some(no_space)) => self.reject_for_disk_full(no_space),
+            StoreEvent::ReserveFull(no_space) => self.reject_all_for_disk_full(no_space),
             StoreEvent::DiskFull(None) => self.status.set_disk_full(false),
             StoreEvent::OutOfFiles { error, is_stalled } => {
                 self.reject_for_files(error, is_stalled)

@@ -135,8 +135,24 @@ impl Ledger<'_> {
     }
 }
 
-/// Applies changes. If the table is full, it first forgets ids that have long been idle.
+/// Applies changes. A decision may use the disk's reserve.
 pub(super) fn write(
+    task: &mut TableTask,
+    changes: &[Change],
+    now: WallTime,
+    random: u64,
+) -> Result<(), StateError> {
+    write_or_make_room(task, changes, now, random)?;
+    let records = changes.iter().filter(|(key, _)| key.first() == Some(&RECORD));
+    let mut records = records.filter_map(|(_, value)| Record::decode(value.as_deref()?));
+    if records.any(|record| matches!(record.phase, Phase::Ending(_))) {
+        task.use_reserve();
+    }
+    Ok(())
+}
+
+/// If the table is full, this first forgets ids that have long been idle.
+fn write_or_make_room(
     task: &mut TableTask,
     changes: &[Change],
     now: WallTime,
@@ -173,7 +189,9 @@ pub(super) fn complete(
     if record.transaction == id {
         record.complete();
     }
-    task.write(&ledger.replacing(name, Some(&before), &record))
+    task.write(&ledger.replacing(name, Some(&before), &record))?;
+    task.use_reserve();
+    Ok(())
 }
 
 /// Forgets some of the idle ids after `after`. Returns the key after which the next step starts.

@@ -81,8 +81,11 @@ pub enum StoreEvent<'a> {
     Unblocked,
     /// This promise is durable. The next summary must include it.
     Promised(Epoch, &'a Descriptor),
-    /// The disk is full, so waiting entries must be rejected. `None` means that it has space again.
+    /// The disk is full, so waiting entries must be rejected, unless they may use the reserve.
+    /// `None` means that it has space again.
     DiskFull(Option<&'a NoSpace>),
+    /// The disk is too full even for the entries that may use the reserve.
+    ReserveFull(&'a NoSpace),
     /// The process has no file descriptors, so waiting entries must be rejected. If `is_stalled`,
     /// the buffered ones cannot be written for now either.
     OutOfFiles { error: &'a Arc<DiskError>, is_stalled: bool },

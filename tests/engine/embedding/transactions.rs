@@ -20,6 +20,7 @@ macro_rules! on_both_disks {
 }
 
 mod coordinator;
+mod full_disk;
 mod log_changes;
 mod many_aborts;
 mod offline_reads;

@@ -1,5 +1,6 @@
 //! Transactions in a replicated partition. The tests act as the writers and as their coordinator.
 
+mod full_disks;
 mod random_histories;
 
 use std::path::Path;

@@ -90,16 +90,31 @@ pub(crate) struct AppendReply {
     receiver: Receiver,
     share: Option<WindowShare>,
     waits: bool,
+    may_use_reserve: bool,
 }
 
 impl AppendReply {
     pub(crate) fn new(reply: Reply<Result<Appended, AppendError>>) -> AppendReply {
-        AppendReply { receiver: Receiver::Own(reply), share: None, waits: false }
+        AppendReply::to(Receiver::Own(reply))
     }
 
     /// Adds the result to those of other appends.
     pub(crate) fn shared(results: &Arc<AppendResults>, token: u64) -> AppendReply {
-        AppendReply { receiver: Receiver::Shared(results.reply(token)), share: None, waits: false }
+        AppendReply::to(Receiver::Shared(results.reply(token)))
+    }
+
+    fn to(receiver: Receiver) -> AppendReply {
+        AppendReply { receiver, share: None, waits: false, may_use_reserve: false }
+    }
+
+    /// Makes this the reply of an append that helps to end a transaction.
+    pub(crate) fn using_reserve(self) -> AppendReply {
+        AppendReply { may_use_reserve: true, ..self }
+    }
+
+    /// Returns whether the append may use the disk's reserve.
+    pub(crate) fn may_use_reserve(&self) -> bool {
+        self.may_use_reserve
     }
 
     /// Makes this the reply of an ordered append, which costs `cost_bytes` of `window` after the

@@ -72,6 +72,10 @@ impl Follower {
         !self.waiting.is_empty()
     }
 
+    pub(crate) fn backlog(&self) -> &Backlog {
+        &self.waiting
+    }
+
     /// Tells the owner why this replica stops following its epoch.
     pub(crate) fn leave(&self, partition: PartitionId, reason: Body) {
         self.outbox.send(Message { partition, epoch: self.epoch, body: reason });

@@ -8,13 +8,19 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use palisade_engine_format::batch::role_of;
 use palisade_engine_format::compaction::{Gap, Marks};
-use palisade_engine_format::{BatchHeader, LogPoint};
+use palisade_engine_format::transaction::Role;
+use palisade_engine_format::{BATCH_HEADER_BYTES, BatchHeader, LogPoint};
 use palisade_engine_format::{StoredBatch, WallTime};
 use palisade_engine_protocol::Append;
 use palisade_engine_protocol::Points;
 
 use crate::replica::outbox::Outbox;
+
+/// How the changes of consumer groups and of coordinators begin (`keyed/entry.rs`). Some of them
+/// end transactions, and only their writer knows which.
+const STATE_CHANGES: [&[u8]; 2] = [b"PSTATE\x03\0", b"PSTATE\x04\0"];
 
 /// The part of an append message that has not been applied yet.
 #[derive(Debug)]
@@ -44,6 +50,12 @@ pub(crate) struct Backlog(VecDeque<PendingMessage>);
 impl Entry {
     pub(crate) fn after(&self) -> LogPoint {
         LogPoint::new(self.header.stamp.epoch, self.header.next_offset())
+    }
+
+    pub(crate) fn may_end_transaction(&self) -> bool {
+        let payload = &self.bytes[BATCH_HEADER_BYTES..];
+        matches!(role_of(&self.bytes), Some(Role::End { .. }))
+            || STATE_CHANGES.iter().any(|start| payload.starts_with(start))
     }
 }
 
@@ -124,6 +136,13 @@ impl Backlog {
     /// Drops the messages up to `number`, the owner's reset message.
     pub(crate) fn forget_before(&mut self, number: u64) {
         self.0.retain(|message| message.number > number);
+    }
+
+    /// Iterates backwards from the last entry that may end a transaction. An end needs all the
+    /// entries before it.
+    pub(crate) fn entries_up_to_end(&self) -> impl Iterator<Item = &Entry> {
+        let entries = self.0.iter().flat_map(|message| &message.entries);
+        entries.rev().skip_while(|entry| !entry.may_end_transaction())
     }
 
     pub(crate) fn is_empty(&self) -> bool {

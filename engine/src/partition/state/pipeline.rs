@@ -103,9 +103,9 @@ impl WritePipeline {
         queues.waiting.push_front(append);
     }
 
-    /// The size of the batch that is admitted next.
-    pub(crate) fn next_waiting_bytes(&self) -> Option<usize> {
-        Some(self.queues.as_ref()?.waiting.front()?.batch.bytes())
+    /// The append that is admitted next.
+    pub(crate) fn next_waiting(&self) -> Option<&QueuedAppend> {
+        self.queues.as_ref()?.waiting.front()
     }
 
     pub(crate) fn pop_waiting(&mut self) -> Option<QueuedAppend> {
@@ -247,7 +247,10 @@ mod tests {
             &spare,
         );
 
-        assert_eq!((pipeline.waiting_bytes(), pipeline.next_waiting_bytes()), (bytes, Some(bytes)));
+        assert_eq!(
+            (pipeline.waiting_bytes(), pipeline.next_waiting().map(|next| next.batch.bytes())),
+            (bytes, Some(bytes))
+        );
         assert!(pipeline.pop_waiting().is_some());
         assert_eq!((pipeline.waiting(), pipeline.waiting_bytes()), (0, 0));
     }

@@ -81,6 +81,8 @@ pub struct StoredLog {
     pub(crate) name: PartitionName,
     pub(crate) directory: PathBuf,
     pub(crate) files: StoreFiles,
+    /// The size of the waiting entries for which the next segment may come from the reserve.
+    pub(crate) reserve_opened_for: Cell<Option<usize>>,
     /// As in the durable row. `None` if compaction has never touched the log.
     pub(crate) compaction: RefCell<Option<Box<CompactionState>>>,
     /// Held by a [`Change`](change::Change).
@@ -147,6 +149,7 @@ impl StoredLog {
             timestamps: RefCell::new(Timestamps::new(spans, log_start..next_offset)),
             needs_keys: Cell::new(false),
             is_replicating: Cell::new(false),
+            reserve_opened_for: Cell::new(None),
             is_submit_scheduled: Cell::new(false),
             waits: Waits::default(),
             progress: Signal::default(),

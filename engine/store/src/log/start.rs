@@ -13,6 +13,7 @@ use palisade_engine_io::disk::DiskError;
 use super::StoredLog;
 use super::change::Change;
 use super::lifecycle::NoSpace;
+use super::segment_set::allocate::file_bytes_for;
 use super::state::Purpose;
 use super::waits::Wait;
 use crate::error::ChangeError;
@@ -73,6 +74,7 @@ impl StoredLog {
         if let Some((marker, stamp)) = marker {
             self.push_marker(marker, &stamp);
         }
+        self.close_reserve();
         if self.lifecycle.finish_start() {
             self.store.note_started();
         }
@@ -179,7 +181,7 @@ impl StoredLog {
     async fn wait_for_pack_space(self: &Rc<Self>) {
         let waiter = Rc::downgrade(self);
         let is_enough = move |_| waiter.upgrade().is_none_or(|log| !log.lacks_pack_space());
-        self.wait_unless_ended(self.store.env.wait_for_space(is_enough)).await;
+        self.wait_unless_reserve_opens(self.store.env.wait_for_space(is_enough)).await;
     }
 
     /// A log that has files of its own, or has lost the journal, needs no pack.
@@ -208,7 +210,11 @@ impl StoredLog {
         self.state.borrow_mut().forget_wanted_space();
         // Wake a reconciliation in progress, so that it gives up.
         self.progress.notify_waiters();
-        self.notify(StoreEvent::DiskFull(Some(&no_space)));
+        if self.close_reserve() || no_space.available_bytes < file_bytes_for(0) {
+            self.notify(StoreEvent::ReserveFull(&no_space));
+        } else {
+            self.notify(StoreEvent::DiskFull(Some(&no_space)));
+        }
     }
 
     /// Clears the disk-full state, so that appends are accepted again.

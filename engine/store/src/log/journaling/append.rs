@@ -123,13 +123,18 @@ impl StoredLog {
 
     /// Asks the store for space for a batch that has to wait.
     pub fn want_space(self: &Rc<Self>, batch_bytes: usize) {
+        self.want_space_given(batch_bytes, self.store.has_pack_space());
+    }
+
+    /// Like [`want_space`](Self::want_space), for a batch that may or may not be packed.
+    pub(crate) fn want_space_given(self: &Rc<Self>, batch_bytes: usize, has_pack_space: bool) {
         self.state.borrow_mut().segments.want_space(batch_bytes);
         let state = self.state.borrow();
         let store = &self.store;
         if !state.is_packed() || !store.fits_in_journal(batch_bytes) {
             return;
         }
-        if !store.has_pack_space() {
+        if !has_pack_space {
             // Without a journal, the log needs space for a segment file instead.
             if self.lifecycle.is_running() && store.journal.borrow().is_ready() {
                 self.reject_until_packs_have_space();
@@ -141,7 +146,7 @@ impl StoredLog {
             return self.request_flush_if_durable(&state);
         }
         let journal = store.journal.borrow();
-        if journal.is_ready() && !store.can_pack(batch_bytes) {
+        if journal.is_ready() && !store.can_journal(batch_bytes) {
             self.queue_for_journal(batch_bytes);
         }
     }

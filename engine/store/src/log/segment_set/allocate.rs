@@ -33,6 +33,12 @@ fn allocated_end_of(length_bytes: u64) -> Position {
     Position(whole).max(FIRST_GROUP_POSITION)
 }
 
+/// The size of the smallest segment for entries of `entry_bytes`.
+pub(crate) fn file_bytes_for(entry_bytes: usize) -> u64 {
+    let bytes = FIRST_GROUP_POSITION.0 + (entry_bytes + 4 * BLOCK_BYTES) as u64;
+    bytes.next_multiple_of(BLOCK_BYTES as u64)
+}
+
 impl StoredLog {
     /// Continues or begins a packed segment. Otherwise opens the active and next segments that the
     /// checkpoint names, or creates an active segment.
@@ -124,6 +130,7 @@ impl StoredLog {
                     Ok((file, file_bytes)) => {
                         self.store.env.note_descriptor_free();
                         self.files.recycled.record_created(segment);
+                        self.close_reserve();
                         let checkpoint_entry = NextSegment { segment, file_bytes };
                         return Ok(PreallocatedSegment::new(Some(file), checkpoint_entry));
                     }
@@ -270,13 +277,13 @@ impl StoredLog {
         // A packed log that has lost its journal brings groups of any size with it.
         let buffered_bytes = if state.is_packed() { state.buffer.bytes() } else { 0 };
         let wanted_bytes = state.segments.wanted_bytes().max(buffered_bytes);
-        let needed = FIRST_GROUP_POSITION.0 + (wanted_bytes + 4 * BLOCK_BYTES) as u64;
-        let needed_bytes = needed.next_multiple_of(BLOCK_BYTES as u64);
+        let needed_bytes = file_bytes_for(wanted_bytes);
         SegmentPlan {
             planned_bytes: grown.next_multiple_of(BLOCK_BYTES as u64).max(needed_bytes),
             needed_bytes,
             is_refusing: self.lifecycle.is_disk_full(),
             has_marker: state.buffer.has_marker(),
+            from_reserve_bytes: self.reserve_opened_for.get().map(file_bytes_for),
             reserve: self.disk_reserve(),
             owed_bytes: self.owed_bytes(),
         }
@@ -299,11 +306,12 @@ impl StoredLog {
         if leaves_packs_space { Reserve::Packs } else { Reserve::Checkpoints }
     }
 
-    /// Waits until the disk has space for the next segment, or the log no longer needs any.
+    /// Waits until the disk has space for the next segment, the reserve is opened, or the log no
+    /// longer needs any.
     pub(crate) async fn wait_for_next_segment(self: &Rc<Self>) {
         let log = Rc::downgrade(self);
         let is_enough = move |space| log.upgrade().is_none_or(|log| log.could_prepare(space));
-        self.wait_unless_ended(self.store.env.wait_for_space(is_enough)).await;
+        self.wait_unless_reserve_opens(self.store.env.wait_for_space(is_enough)).await;
     }
 
     fn could_prepare(&self, space: DiskSpace) -> bool {

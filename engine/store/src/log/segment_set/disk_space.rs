@@ -5,7 +5,7 @@
 use palisade_engine_format::id::BLOCK_BYTES;
 use palisade_engine_io::disk::DiskSpace;
 
-use crate::parts::files::disk_account::Reserve;
+use crate::parts::files::disk_account::{Reserve, floor_bytes};
 
 /// The smallest size that a segment shrinks to. A smaller one is not worth its fsyncs.
 const SHRUNK_SEGMENT_BYTES_MIN: u64 = 64 << 10;
@@ -27,6 +27,8 @@ pub(crate) struct SegmentPlan {
     /// Whether an epoch marker is waiting for the segment. A marker may use the reserve, because
     /// its epoch has already been promised.
     pub(crate) has_marker: bool,
+    /// The size that may be taken from the reserve, for entries that end transactions.
+    pub(crate) from_reserve_bytes: Option<u64>,
     pub(crate) reserve: Reserve,
     /// The bytes that the table, a flush and the segments of other logs may have to write.
     pub(crate) owed_bytes: u64,
@@ -55,7 +57,10 @@ pub(crate) fn choose_bytes(wanted: SegmentPlan, space: DiskSpace) -> Result<u64,
     let least = wanted.needed_bytes.max(SHRUNK_SEGMENT_BYTES_MIN).min(wanted.planned_bytes);
     let mark = if wanted.is_refusing { 2 * least } else { least };
     if free_bytes < mark {
-        return Err(TooLittleSpace { needed_bytes: mark + reserve_bytes });
+        let usable_bytes =
+            space.available_bytes.saturating_sub(floor_bytes(space) + wanted.owed_bytes);
+        let from_reserve = wanted.from_reserve_bytes.filter(|bytes| *bytes <= usable_bytes);
+        return from_reserve.ok_or(TooLittleSpace { needed_bytes: mark + reserve_bytes });
     }
     let mut bytes = wanted.planned_bytes;
     while bytes > (free_bytes / FREE_SHARE).max(least) {
@@ -74,6 +79,7 @@ mod tests {
         needed_bytes: 100 << 10,
         is_refusing: false,
         has_marker: false,
+        from_reserve_bytes: None,
         reserve: Reserve::Checkpoints,
         owed_bytes: 0,
     };
@@ -124,6 +130,16 @@ mod tests {
         let refusing = SegmentPlan { is_refusing: true, ..WANTED };
         assert!(chosen(refusing, 199 << 10).is_err());
         assert_eq!(chosen(refusing, 200 << 10), Ok(100 << 10));
+    }
+
+    #[test]
+    fn ends_of_transactions_leave_a_quarter_of_the_reserve() {
+        let ends = SegmentPlan { from_reserve_bytes: Some(24 << 10), ..WANTED };
+        let space = |available_bytes| DiskSpace { available_bytes, total_bytes: TOTAL };
+        let least_bytes = RESERVE_BYTES_MAX / 4 + (24 << 10);
+        assert_eq!(choose_bytes(ends, space(least_bytes)), Ok(24 << 10));
+        assert!(choose_bytes(ends, space(least_bytes - 1)).is_err());
+        assert_eq!(choose_bytes(ends, space(TOTAL)), Ok(DUE));
     }
 
     #[test]

@@ -10,6 +10,7 @@ use palisade_engine_format::id::BLOCK_BYTES;
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode};
 use palisade_engine_io::zeros::{write_zeros, zeros};
 
+use super::allocate::file_bytes_for;
 use super::disk_space::{SegmentPlan, choose_bytes};
 use crate::log::StoredLog;
 use crate::log::state::ShortSegment;
@@ -18,11 +19,13 @@ use crate::parts::segment::segment_path;
 impl StoredLog {
     pub(super) fn plan_extension(&self, short: &ShortSegment) -> SegmentPlan {
         let missing_bytes = short.needed_end.0 - short.allocated_end.0;
+        let opened_bytes = self.reserve_opened_for.get().map_or(0, file_bytes_for);
         SegmentPlan {
             planned_bytes: missing_bytes,
             needed_bytes: missing_bytes,
             is_refusing: false,
             has_marker: false,
+            from_reserve_bytes: (missing_bytes <= opened_bytes).then_some(missing_bytes),
             reserve: self.disk_reserve(),
             owed_bytes: self.owed_bytes(),
         }
@@ -58,6 +61,7 @@ impl StoredLog {
         write_zeros(&file, &zeros, allocated_end, needed_end).await?;
         file.sync().await?;
         self.state.borrow_mut().segments.set_allocated_end(segment, needed_end);
+        self.close_reserve();
         Ok(())
     }
 }

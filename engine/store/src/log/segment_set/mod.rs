@@ -13,6 +13,7 @@ pub(crate) mod preallocated;
 pub(crate) mod promotion;
 pub(crate) mod recycle;
 pub(crate) mod recycled_files;
+mod reserve;
 pub(crate) mod roll;
 pub(crate) mod set_aside;
 pub(crate) mod shortage;

@@ -37,9 +37,14 @@ impl Store {
     /// Returns whether a packed partition may admit a batch.
     #[inline]
     pub(crate) fn can_pack(&self, batch_bytes: usize) -> bool {
+        self.has_pack_space() && self.can_journal(batch_bytes)
+    }
+
+    /// Returns whether the journal has space for a packed partition's batch.
+    #[inline]
+    pub(crate) fn can_journal(&self, batch_bytes: usize) -> bool {
         let journal = self.journal.borrow();
         self.fits_in_journal(batch_bytes)
-            && self.has_pack_space()
             && self.journal.queue.is_open()
             && journal.is_ready()
             && journal.has_space_for(batch_bytes)
@@ -94,9 +99,11 @@ impl StoredLog {
         Ok(true)
     }
 
-    /// A standalone log starts only to append, so its marker may not use the reserve for packs.
+    /// A standalone log starts only to append, so its marker may use the reserve only if the
+    /// entries that wait for it may.
     pub(crate) fn check_space_for_marker(&self) -> Result<(), DiskError> {
-        if self.store.has_pack_space() || !self.store.env.is_standalone() {
+        let uses_reserve = self.reserve_opened_for.get().is_some() && self.has_reserve();
+        if self.store.has_pack_space() || uses_reserve || !self.store.env.is_standalone() {
             return Ok(());
         }
         let full = std::io::ErrorKind::StorageFull.into();

@@ -35,6 +35,12 @@ impl Reserve {
     }
 }
 
+/// What even the ends of transactions leave free, beside the bytes that are owed. It is below every
+/// reserve, because the logs of any shard may have filled the disk up to theirs.
+pub(crate) fn floor_bytes(space: DiskSpace) -> u64 {
+    Reserve::Checkpoints.bytes(space) / 4
+}
+
 /// Only on a small disk can the table and a flush need more than half of a reserve.
 #[inline]
 fn with_owed(reserve_bytes: u64, owed_bytes: u64) -> u64 {
@@ -61,6 +67,8 @@ pub(crate) struct DiskAccount {
     available_bytes: Cell<u64>,
     /// The size of [`Reserve::Packs`].
     packs_reserve_bytes: Cell<u64>,
+    /// See [`floor_bytes`].
+    floor_bytes: Cell<u64>,
     /// The space with which the table can always commit.
     table_bytes: Cell<u64>,
     waiters: WaitQueue<IsEnough>,
@@ -74,6 +82,7 @@ impl Default for DiskAccount {
         DiskAccount {
             available_bytes: Cell::new(unmeasured.available_bytes),
             packs_reserve_bytes: Cell::new(Reserve::Packs.bytes(unmeasured)),
+            floor_bytes: Cell::new(floor_bytes(unmeasured)),
             table_bytes: Cell::new(0),
             waiters: WaitQueue::default(),
             watching: Job::default(),
@@ -86,6 +95,7 @@ impl DiskAccount {
     pub(crate) fn update(&self, space: DiskSpace) {
         self.available_bytes.set(space.available_bytes);
         self.packs_reserve_bytes.set(Reserve::Packs.bytes(space));
+        self.floor_bytes.set(floor_bytes(space));
         self.waiters.wake_if(|is_enough| is_enough(space));
     }
 
@@ -136,6 +146,11 @@ impl DiskAccount {
     #[inline]
     pub(crate) fn needed_for_packing(&self, unflushed_bytes: u64) -> u64 {
         with_owed(self.packs_reserve_bytes.get(), self.owed_bytes(Reserve::Packs, unflushed_bytes))
+    }
+
+    /// Returns whether the end of a transaction may use the reserve, beside `owed_bytes`.
+    pub(crate) fn is_above_floor(&self, owed_bytes: u64) -> bool {
+        self.available_bytes.get() > self.floor_bytes.get() + owed_bytes
     }
 
     #[inline]
