@@ -11,7 +11,7 @@ use palisade_benches::ratio::{RatioTable, is_wanted, scaled};
 use palisade_benches::scratch::Scratch;
 use palisade_benches::stopwatch::{Stopwatch, quantile};
 use palisade_engine::transactions::{TransactionalProducer, Transactions};
-use palisade_engine::{AppendOptions, Offset, Partition, PartitionSettings, Producer};
+use palisade_engine::{AppendOptions, Isolation, Offset, Partition, PartitionSettings, Producer};
 
 use super::row;
 
@@ -110,6 +110,24 @@ async fn read_throughput(partition: &Partition) -> f64 {
     scan(partition.clone(), work).await as f64 / 1e6 / clock.elapsed().as_secs_f64()
 }
 
+/// Aborts 1 GiB in one transaction.
+async fn abort_gibibyte(producer: &mut TransactionalProducer, partition: &Partition) {
+    let batch = batch_filling(BATCH_BYTES);
+    let mut transaction = producer.begin();
+    for _ in 0..2 * batch_count() {
+        transaction.send(partition, batch.clone()).await.expect("free space");
+    }
+    transaction.append(partition, batch).await.expect("free space");
+    transaction.abort().await.expect("free space");
+}
+
+async fn milliseconds_to_end(partition: &Partition, isolation: Isolation) -> f64 {
+    let work = ScanWork { from: Offset::ZERO, end: partition.stable_offset(), bytes_max: 1 << 20 };
+    let clock = Stopwatch::start();
+    scan(partition.clone().with_isolation(isolation), work).await;
+    clock.elapsed().as_secs_f64() * 1e3
+}
+
 pub(crate) fn measure(table: &mut RatioTable) {
     let scratch = Scratch::new(env!("CARGO_TARGET_TMPDIR"));
     let log = OpenLog::open(&scratch.join("log"), PartitionSettings::default());
@@ -161,6 +179,18 @@ pub(crate) fn measure(table: &mut RatioTable) {
             row(work, "MB/s", "none aborted", Some(Goal::RelationAtLeast(0.9))),
             || block_on(read_throughput(&with_aborts)),
             || block_on(read_throughput(&without)),
+        );
+    }
+
+    let work = "time to pass 1 GiB of aborted records";
+    if is_wanted(work) {
+        let aborted = open("aborted/0");
+        block_on(abort_gibibyte(&mut producer, &aborted));
+        log.settle();
+        table.alternate(
+            row(work, "ms", "reading them", Some(Goal::RelationAtMost(0.05))),
+            || block_on(milliseconds_to_end(&aborted, Isolation::Stable)),
+            || block_on(milliseconds_to_end(&aborted, Isolation::Raw)),
         );
     }
     block_on(transactions.close());

@@ -79,6 +79,23 @@ impl BatchRuns {
         self.bytes += ranges.bytes;
     }
 
+    /// Adds a batch that was built in memory.
+    pub fn push(&mut self, batch: &StoredBatch) {
+        self.runs.push(batch.bytes().clone());
+        self.batches += 1;
+        self.bytes += batch.bytes().len();
+    }
+
+    pub fn last_header(&self) -> Option<BatchHeader> {
+        let mut rest = &self.runs.last()?[..];
+        let mut last = None;
+        while let Some(header) = BatchHeader::first_of(rest) {
+            rest = &rest[header.total_bytes()..];
+            last = Some(header);
+        }
+        last
+    }
+
     pub fn append(&mut self, mut later: BatchRuns) {
         if self.is_empty() {
             *self = later;

@@ -14,6 +14,7 @@
 
 mod authority;
 mod ballot;
+mod dead_ranges;
 mod fence;
 #[cfg(test)]
 mod golden_tests;

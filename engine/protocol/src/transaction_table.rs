@@ -11,6 +11,7 @@ use palisade_engine_format::StoredBatch;
 use palisade_engine_format::id::Offset;
 use palisade_engine_format::transaction::{AbortList, Role, Spans, TransactionId};
 
+use crate::dead_ranges::DeadRangeFinder;
 use crate::options::TransactionTerms;
 use crate::recent_ends::RecentEnds;
 use crate::sequencer::SequenceError;
@@ -31,6 +32,7 @@ pub struct TransactionTable {
     /// The noted batches with a role that are not in the spans yet, in the order of the log.
     pending: VecDeque<(Range<Offset>, Role)>,
     ends: RecentEnds,
+    dead_ranges: DeadRangeFinder,
     /// The aborts below this offset have been offered for a list.
     listed_end: Offset,
 }
@@ -43,6 +45,7 @@ impl TransactionTable {
             noted_start: log.end,
             pending: VecDeque::new(),
             ends: RecentEnds::default(),
+            dead_ranges: DeadRangeFinder::default(),
             listed_end: Offset::ZERO,
         };
         table.truncate(log);
@@ -131,7 +134,7 @@ impl TransactionTable {
             return;
         }
         while let Some((offsets, role)) = self.pending.pop_front_if(|it| it.0.end <= committed) {
-            self.spans.apply(offsets, role);
+            self.apply(offsets, role);
         }
         self.spans.cover(committed);
     }
@@ -142,16 +145,24 @@ impl TransactionTable {
         let end = end.min(self.noted_start);
         for batch in batches.iter().take_while(|batch| batch.base_offset() < end) {
             if let Some(role) = batch.role() {
-                self.spans.apply(batch.base_offset()..batch.next_offset(), role);
+                self.apply(batch.base_offset()..batch.next_offset(), role);
             }
         }
         self.spans.cover(end);
+    }
+
+    fn apply(&mut self, offsets: Range<Offset>, role: Role) {
+        if offsets.end > self.spans.covered() {
+            self.spans.apply(offsets.clone(), role);
+            self.dead_ranges.apply(offsets, role, |range| self.spans.add_dead_range(range));
+        }
     }
 
     /// Follows a trim, or the removal of end batches by compaction.
     pub fn forget_below(&mut self, start: Offset) {
         self.spans.cover(start.min(self.noted_start));
         self.spans.forget_below(start);
+        self.dead_ranges.forget_below(start);
     }
 
     /// Follows a truncation or a reset that has left the records `log`.
@@ -162,6 +173,7 @@ impl TransactionTable {
         if self.spans.end() > log.end {
             // The spans cannot be undone. Only a loss of committed records leads here.
             self.spans = Spans::starting_at(log.start);
+            self.dead_ranges = DeadRangeFinder::default();
             self.noted_start = log.end;
             self.pending.clear();
         }
@@ -262,7 +274,8 @@ mod tests {
         }
 
         let lists = table.spans().lists_for(Offset::ZERO..Offset(end)).count();
-        assert_eq!(lists * LIST_ABORTS_MIN + table.spans().aborts().len(), 1_000_000);
+        // Each list also has the dead range of its aborts.
+        assert_eq!(lists, 1_000_000 / (LIST_ABORTS_MIN - 1));
         assert!(table.spans().aborts().len() <= LIST_ABORTS_MIN + 1);
     }
 }

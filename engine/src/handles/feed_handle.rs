@@ -26,6 +26,8 @@ pub struct Delivery {
     pub token: usize,
     /// At least one batch, or the error that has removed the partition from the subscription.
     pub result: Result<ReadAnswer, ReadError>,
+    /// The size of the aborted records that were read for it, and are delivered as gaps.
+    pub aborted_bytes: usize,
 }
 
 struct Entry {
@@ -183,7 +185,7 @@ impl FeedHandle {
             let error = truncated.map(|to| ReadError::Truncated { from, to });
             let error = error.or(has_ended.then_some(ReadError::Closed))?;
             *slot = None;
-            Some(Delivery { token, result: Err(error) })
+            Some(Delivery { token, result: Err(error), aborted_bytes: 0 })
         };
         self.entries.iter_mut().filter_map(fail).collect()
     }
@@ -212,10 +214,11 @@ impl FeedHandle {
             let key = answer.0.key;
             let Some(mut delivery) = self.accept(answer) else { continue };
             if let (Some(entry), Ok(later)) = (&mut self.entries[key], &mut delivery.result) {
-                if let Some(Delivery { token, result: Ok(earlier) }) =
+                if let Some(Delivery { token, result: Ok(earlier), aborted_bytes }) =
                     deliveries.get_mut(entry.delivered_at)
                     && *token == entry.token
                 {
+                    *aborted_bytes += delivery.aborted_bytes;
                     earlier.batches.append(&mut later.batches);
                     (earlier.next_offset, earlier.watermarks) =
                         (later.next_offset, later.watermarks);
@@ -256,11 +259,12 @@ impl FeedHandle {
             }
             None => {}
         }
+        let read_bytes = result.as_ref().ok().and_then(Batches::bytes_before_hiding);
         let (end, answer) = match result {
             Ok(batches) => (batches.end(), batches.decode(self.engine.config.verify_payloads)),
             Err(error) => {
                 self.entries[key] = None;
-                return Some(Delivery { token, result: Err(error) });
+                return Some(Delivery { token, result: Err(error), aborted_bytes: 0 });
             }
         };
         entry.start.from = answer.as_ref().map_or(from, |answer| answer.next_offset);
@@ -268,6 +272,10 @@ impl FeedHandle {
             // The shard reads the damaged batch again, and locates the damage.
             self.restart(key, PayloadCheck::Now);
         }
-        Some(Delivery { token, result: Ok(answer.filter(|answer| !answer.batches.is_empty())?) })
+        let answer = answer.filter(|answer| !answer.batches.is_empty())?;
+        let aborted_bytes = read_bytes.map_or(0, |read_bytes| {
+            read_bytes - answer.batches.iter().map(|batch| batch.bytes().len()).sum::<usize>()
+        });
+        Some(Delivery { token, result: Ok(answer), aborted_bytes })
     }
 }

@@ -10,6 +10,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
+use palisade_engine_format::compaction::Gap;
 use palisade_engine_format::id::{Epoch, Offset};
 use palisade_engine_format::rules::Rule;
 use palisade_engine_format::transaction::Aborts;
@@ -32,6 +33,10 @@ const ROUND_WAIT: Duration = Duration::from_secs(1);
 
 /// The retry delay after a round that did not reach a quorum.
 pub(crate) const ROUND_RETRY_AFTER: Duration = Duration::from_millis(50);
+
+/// A dead range is skipped if it would take this many more reads, because a skip discards the
+/// read-ahead.
+const SKIPPED_READS_MIN: u64 = 4;
 
 /// Where the next record of a subscription is.
 pub(crate) enum Available {
@@ -105,6 +110,7 @@ impl PartitionLog {
         let mut answer = answer_of(&state, cached, isolation);
         if let Some(search) = self.search_aborts(&state, read, &answer, isolation) {
             let Some(aborts) = search.finish_now() else { return Ok(None) };
+            skip_dead_range(&state, read.from, &aborts, &mut answer);
             answer.aborts = Some(aborts);
         }
         self.context.store.memory.want_tail();
@@ -273,7 +279,9 @@ impl PartitionLog {
         let mut answer = answer_of(&self.state.borrow(), found, isolation);
         let search = self.search_aborts(&self.state.borrow(), read, &answer, isolation);
         if let Some(search) = search {
-            answer.aborts = Some(Box::pin(search.finish(self)).await?);
+            let aborts = Box::pin(search.finish(self)).await?;
+            skip_dead_range(&self.state.borrow(), from, &aborts, &mut answer);
+            answer.aborts = Some(aborts);
             // Compaction may have removed both an aborted batch that was read, and its abort.
             if purged() != purged_before {
                 return Err(ReadError::Busy { retry_after: Duration::ZERO });
@@ -555,4 +563,26 @@ fn answer_of(state: &LogState, read: StoredRead, isolation: Isolation) -> Unchec
     watermarks.committed = watermarks.committed.min(end);
     let aborts = state.sequencer.transactions().map(|_| Aborts::default());
     UncheckedAnswer { read, watermarks, aborts }
+}
+
+/// Extends an answer that ends within a dead range to the end of that range, with gaps in the place
+/// of the batches that it has not read.
+fn skip_dead_range(state: &LogState, from: Offset, aborts: &Aborts, answer: &mut UncheckedAnswer) {
+    let read = &mut answer.read;
+    let start = read.next_offset;
+    let Some(end) = aborts.dead_until(start) else { return };
+    if end > answer.watermarks.committed || (end.0 - start.0) / SKIPPED_READS_MIN < start.0 - from.0
+    {
+        return;
+    }
+    let Some(last) = read.runs.last_header() else { return };
+    let epochs = state.sequencer.epochs().entries();
+    let epoch_ends = epochs.iter().skip(1).map(|next| next.start).chain([end]);
+    for (epoch, epoch_end) in epochs.iter().zip(epoch_ends) {
+        let offsets = read.next_offset..epoch_end.min(end);
+        for gap in Gap::covering(offsets, epoch.epoch, last.stamp.append_time) {
+            read.runs.push(&gap.to_batch());
+            read.next_offset = gap.offsets().end;
+        }
+    }
 }

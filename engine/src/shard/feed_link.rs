@@ -47,6 +47,14 @@ impl Batches {
         }
     }
 
+    /// The size of the batches, if some may be replaced by gaps.
+    pub(crate) fn bytes_before_hiding(&self) -> Option<usize> {
+        match self {
+            Batches::Read(answer) if answer.aborts.is_some() => Some(answer.read.runs.bytes()),
+            _ => None,
+        }
+    }
+
     /// Damage makes the answer end early. If the first batch is damaged, there may be no answer.
     pub(crate) fn decode(self, checks_payloads: bool) -> Option<ReadAnswer> {
         match self {

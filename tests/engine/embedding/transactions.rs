@@ -22,6 +22,7 @@ macro_rules! on_both_disks {
 mod coordinator;
 mod full_disk;
 mod log_changes;
+mod long_aborts;
 mod many_aborts;
 mod offline_reads;
 mod positions;

@@ -5,7 +5,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use crate::encoding::push_skip;
-use crate::id::Offset;
+use crate::id::{Epoch, Offset};
 use crate::transaction::{self, Role};
 use crate::{
     BATCH_HEADER_BYTES, BatchError, BatchHeader, BatchKind, BatchStamp, Compression, Encoding,
@@ -26,6 +26,23 @@ impl Gap {
         let producer = if keeps_producer { batch.producer() } else { Producer::default() };
         let stamp = BatchStamp { producer, client_time: WallTime::UNKNOWN, ..batch.header().stamp };
         Gap { stamp, records: batch.records() }
+    }
+
+    /// Returns the gaps for `offsets` of one epoch, whose batches were not read.
+    pub fn covering(
+        offsets: Range<Offset>,
+        epoch: Epoch,
+        append_time: WallTime,
+    ) -> impl Iterator<Item = Gap> {
+        let end = offsets.end.0;
+        (offsets.start.0..end).step_by(RECORDS_PER_BATCH_MAX as usize).map(move |start| {
+            let base_offset = Offset(start);
+            let records = u32::try_from(end - start).unwrap_or(u32::MAX).min(RECORDS_PER_BATCH_MAX);
+            Gap {
+                stamp: BatchStamp { base_offset, epoch, append_time, ..Default::default() },
+                records,
+            }
+        })
     }
 
     /// Returns the part of a gap within `offsets`, which follows a batch of `previous_time`. Any

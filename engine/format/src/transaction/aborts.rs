@@ -4,6 +4,10 @@
 //! |---|---|
 //! | 8 | the log start of the owner that wrote it |
 //! | 4 + n x 28 | aborts: producer id, number (4), first offset, offset of the end batch |
+//!
+//! An entry with the producer id 0 is a *dead range*: from its first offset up to its end, the log
+//! has nothing but aborted batches, their ends and abort lists. No batch has that producer, so a
+//! release that takes the entry for an abort hides nothing more.
 
 use std::ops::Range;
 
@@ -15,7 +19,10 @@ use crate::{FormatError, StoredBatch, Structure};
 
 const ABORT_BYTES: usize = 28;
 
-/// One aborted transaction in one log.
+/// The id of an entry that stands for a dead range.
+pub(super) const DEAD_RANGE: TransactionId = TransactionId::new(0, 0);
+
+/// One aborted transaction in one log, or a dead range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Abort {
     pub id: TransactionId,
@@ -94,6 +101,14 @@ impl Aborts {
         let from = self.0.partition_point(|abort| abort.id < id);
         let mut of_transaction = self.0[from..].iter().take_while(|abort| abort.id == id);
         of_transaction.any(|abort| (abort.first..abort.end).contains(&batch.base_offset()))
+    }
+
+    /// Returns the end of the dead range that has the offsets on both sides of `boundary`.
+    #[must_use]
+    pub fn dead_until(&self, boundary: Offset) -> Option<Offset> {
+        let ranges = self.0.iter().take_while(|abort| abort.id == DEAD_RANGE);
+        let around = ranges.filter(|range| range.first < boundary && boundary < range.end);
+        around.map(|range| range.end).max()
     }
 
     /// Replaces the aborted batches and the abort lists by gaps.

@@ -5,12 +5,13 @@
 //! | 8 | the offset below which the batches are covered |
 //! | 8 | the offset after the last batch with a role |
 //! | 4 + n x 28 | open transactions: producer id, number (4), first offset, end of the last batch |
-//! | 4 + n x 28 | aborts that no list has (`aborts.rs`) |
+//! | 4 + n x 28 | aborts and dead ranges that no list has (`aborts.rs`) |
 //! | 4 + n x 16 | abort lists: first offset of their transactions, offset of the list |
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use super::aborts::DEAD_RANGE;
 use super::{Abort, Decision, Role, TransactionId};
 use crate::FormatError;
 use crate::fields::{FieldReader, FieldVec};
@@ -26,7 +27,8 @@ pub struct ListPointer {
     pub offset: Offset,
 }
 
-/// A function of the committed batches that a log still has, up to [`covered`](Self::covered).
+/// A function of the committed batches that a log still has, up to [`covered`](Self::covered). Only
+/// the dead ranges may differ between replicas, because each one may be missing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Spans {
     covered: Offset,
@@ -70,7 +72,7 @@ impl Spans {
         self.first_open
     }
 
-    /// The aborts that no list has, in the order of their end batches.
+    /// The aborts and dead ranges that no list has, in the order of their ends.
     #[must_use]
     pub fn aborts(&self) -> &[Abort] {
         &self.aborts
@@ -119,6 +121,25 @@ impl Spans {
                 self.lists.extend(first.map(|first| ListPointer { first, offset: offsets.start }));
             }
         }
+    }
+
+    /// Records offsets that a stable read may skip, and joins them with their neighbours. They lie
+    /// below the last batch with a role.
+    pub fn add_dead_range(&mut self, mut offsets: Range<Offset>) {
+        assert!(offsets.end < self.end, "an end batch follows a dead range");
+        let mut index = self.aborts.partition_point(|abort| abort.end < offsets.start);
+        while let Some(&Abort { id, first, end }) = self.aborts.get(index) {
+            if id == DEAD_RANGE && (end == offsets.start || first == offsets.end) {
+                offsets = offsets.start.min(first)..offsets.end.max(end);
+                self.aborts.remove(index);
+            } else {
+                index += 1;
+            }
+        }
+        // A list may end between two entries with the same end, and the second is then lost. So the
+        // range follows the abort.
+        let index = self.aborts.partition_point(|abort| abort.end <= offsets.end);
+        self.aborts.insert(index, Abort { id: DEAD_RANGE, first: offsets.start, end: offsets.end });
     }
 
     /// Forgets the transactions that have no batch with a role left from `start` on, because of a
