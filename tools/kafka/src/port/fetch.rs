@@ -87,6 +87,11 @@ const ERROR_DELAY: Duration = Duration::from_millis(50);
 /// Reading stops once this much has not fitted into the response.
 const BACKLOG_BYTES_MAX: usize = 512 << 10;
 
+/// The most bytes without records, such as aborted ones, that one request reads. It then moves the
+/// client as far as it has come. Once its wait is over, the second limit applies.
+const SKIPPED_BYTES_MAX: usize = RESPONSE_BYTES_MAX;
+const LATE_SKIPPED_BYTES_MAX: usize = 1 << 20;
+
 /// How long one confirmation of leadership serves a connection's empty responses. It is shorter
 /// than the silence after which a leader is replaced.
 const IDLE_CONFIRMATION_AGE_MAX: Duration = Duration::from_secs(1);
@@ -116,8 +121,12 @@ pub(super) async fn fetch<'a>(
         bytes_max: size(request.max_bytes).min(RESPONSE_BYTES_MAX),
         allows_zstd: version >= ZSTD_SINCE,
     };
+    let may_skip_more = |session: &FetchSession| {
+        session.skipped_bytes() < LATE_SKIPPED_BYTES_MAX
+            || (session.skipped_bytes() < SKIPPED_BYTES_MAX && cluster.now() < deadline)
+    };
     session.fill(&mut room);
-    while session.backlog_bytes() < BACKLOG_BYTES_MAX {
+    while session.backlog_bytes() < BACKLOG_BYTES_MAX && may_skip_more(session) {
         let deliveries = session.subscription.read().await;
         if deliveries.is_empty() {
             break;
@@ -128,11 +137,13 @@ pub(super) async fn fetch<'a>(
     while room.bytes.get() < size(request.min_bytes)
         && session.backlog_bytes() == 0
         && !session.has_failure()
+        && may_skip_more(session)
         && let Some(left) = deadline.checked_sub(cluster.now())
         && let Some(deliveries) = shard.within(left, session.subscription.next()).await
         && !deliveries.is_empty()
     {
         session.receive(deliveries, &mut room);
+        session.pass_gaps(&mut room).await;
     }
 
     // A leader that was replaced without knowing it must not pass off its high watermark as the end

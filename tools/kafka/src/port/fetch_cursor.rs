@@ -54,7 +54,7 @@ pub(super) struct Cursor {
     next: Offset,
     /// The offset at which the backlog begins. The offsets from `next` to it have no records.
     backlog_start: Offset,
-    /// The last batch that was sent belongs to a transaction.
+    /// The last batch that was sent belongs to a transaction, or the end of one has followed it.
     is_after_transaction: bool,
     /// The epoch of the offset before `backlog_start`.
     last_epoch: Epoch,
@@ -158,6 +158,7 @@ impl Cursor {
                 );
                 self.next = from;
                 self.backlog_start = from;
+                self.is_after_transaction = false;
                 self.source = Source::Subscribed;
             }
             Ok(_) => {}
@@ -250,6 +251,8 @@ impl Cursor {
                     self.next = end;
                     self.is_after_transaction = parsed.is_transactional();
                 }
+            } else if stored.role().is_some() {
+                self.is_after_transaction = true;
             }
             self.backlog_bytes -= bytes;
             self.backlog_start = next;

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
-use palisade_engine::{Delivery, Isolation, ShardIndex, Subscription};
+use palisade_engine::{Delivery, Isolation, RecordLayout, ShardIndex, Subscription};
 use palisade_sidecar::security::{Action, Caller};
 
 use super::connection::only_shard;
@@ -63,6 +63,9 @@ pub(super) struct FetchSession {
     /// No partition outside the response has an older confirmation.
     confirmed_at: Option<Duration>,
     backlog_bytes: usize,
+    skipped_bytes: usize,
+    /// The tokens whose cursors may have come to offsets without records.
+    at_gaps: Vec<usize>,
     has_failure: bool,
 }
 
@@ -207,13 +210,20 @@ impl FetchSession {
         self.backlog_bytes
     }
 
+    /// The bytes that this request has read, and that hold no record for the client.
+    pub(super) fn skipped_bytes(&self) -> usize {
+        self.skipped_bytes
+    }
+
     pub(super) fn has_failure(&self) -> bool {
         self.has_failure
     }
 
     /// Begins the response with what earlier ones had no room for.
     pub(super) fn fill(&mut self, room: &mut Room<'_>) {
-        (self.backlog_bytes, self.has_failure) = (0, false);
+        self.backlog_bytes = 0;
+        self.skipped_bytes = 0;
+        self.has_failure = false;
         // In a session the broker decides the order. The partitions that got nothing come first.
         if self.request > self.last_full_request {
             let is_named = |token: &&usize| self.entries[**token].named_in == self.request;
@@ -223,18 +233,23 @@ impl FetchSession {
         for token in &self.answered {
             let cursor = &mut self.entries[*token].cursor;
             cursor.fill(room);
+            self.at_gaps.extend(cursor.is_at_gap().then_some(*token));
             self.backlog_bytes += cursor.backlog_bytes();
             self.has_failure |= cursor.has_failed();
         }
     }
 
     pub(super) fn receive(&mut self, deliveries: Vec<Delivery>, room: &mut Room<'_>) {
-        for Delivery { token, result, .. } in deliveries {
+        for Delivery { token, result, aborted_bytes, .. } in deliveries {
+            let batches = result.iter().flat_map(|answer| &answer.batches);
+            let gaps = batches.filter(|batch| batch.encoding().layout == RecordLayout::Gap);
+            self.skipped_bytes += aborted_bytes + gaps.map(|gap| gap.bytes().len()).sum::<usize>();
             if self.answer_if_wanted(token) {
                 let cursor = &mut self.entries[token].cursor;
                 self.backlog_bytes -= cursor.backlog_bytes();
                 cursor.receive(&mut self.subscription, result);
                 cursor.fill(room);
+                self.at_gaps.extend(cursor.is_at_gap().then_some(token));
                 self.backlog_bytes += cursor.backlog_bytes();
                 self.has_failure |= cursor.has_failed();
             }
@@ -243,8 +258,8 @@ impl FetchSession {
 
     /// Moves the client on in each partition where it has found only removed records.
     pub(super) async fn pass_gaps(&mut self, room: &mut Room<'_>) {
-        for token in &self.answered {
-            let cursor = &mut self.entries[*token].cursor;
+        for token in std::mem::take(&mut self.at_gaps) {
+            let cursor = &mut self.entries[token].cursor;
             if cursor.is_at_gap() {
                 Box::pin(cursor.pass_gap(room)).await;
                 self.has_failure |= cursor.has_failed();

@@ -1,16 +1,16 @@
 //! Moves a consumer past offsets without records, when no record follows them yet.
 //!
-//! Clients continue after the last offset of a batch, even if they skip all of its records. So the
-//! consumer gets the last batch before the gap again, stretched over the gap. An empty batch is the
-//! last resort, because segmentio/kafka-go goes back to offset 1 after one. A control batch would
-//! be worse: that client delivers it as a record. So only a transaction is followed by one, as it
-//! is in Kafka.
+//! The offsets of transactions are passed with a control batch, as in Kafka, because no other batch
+//! moves librdkafka's position. But segmentio/kafka-go delivers a control batch as a record, so the
+//! gaps of compaction get none. Clients continue after the last offset of a batch, even if they skip
+//! all of its records. So the consumer gets the last batch before such a gap again, stretched over
+//! the gap. An empty batch is the last resort, because kafka-go goes back to offset 1 after one.
 
 use bytes::Bytes;
 use palisade_engine::{Offset, Partition};
 use palisade_kafka_records::{Batch, Compression, REWRITTEN_BYTES, empty_batch, end_marker};
 
-use crate::stored::{as_kafka, batch_at};
+use crate::stored::{as_kafka, batch_at, read_failed};
 use crate::wire::ErrorCode;
 
 /// The most gaps that one search for the last batch passes.
@@ -24,13 +24,20 @@ pub(super) async fn batch_over_gap(
     leader_epoch: i32,
     allows_zstd: bool,
 ) -> Result<Bytes, ErrorCode> {
+    // Only transactions leave gaps where compaction has removed nothing. But a restored log has
+    // the gaps of earlier passes before it has a horizon.
+    let compaction = partition.compaction().await.map_err(read_failed)?;
+    let has_horizon = compaction.settings.is_none() || compaction.horizon > Offset::ZERO;
+    if has_horizon && end > compaction.horizon {
+        return Ok(end_marker(end.0 - 1, leader_epoch).into());
+    }
     let mut before = start;
     let mut gaps = 0..GAPS_MAX;
     while before > partition.watermarks().log_start
         && let Some(stored) = batch_at(partition, Offset(before.0 - 1)).await?
     {
         // Compaction joins its gaps, so such a run consists of aborted batches.
-        if gaps.next().is_none() {
+        if gaps.next().is_none() || stored.role().is_some() {
             return Ok(end_marker(end.0 - 1, leader_epoch).into());
         }
         if let Some((base, bytes)) = as_kafka(&stored)? {
