@@ -62,6 +62,10 @@ impl ConsumerSession {
         }
     }
 
+    pub(crate) fn has_fetched_offsets(&self) -> bool {
+        !lock(&self.topic_ids).is_empty()
+    }
+
     /// Returns whether the consumer has its offsets from a deleted topic of the same name.
     pub(crate) fn has_offsets_of_predecessor(&self, topic: &StreamRoute) -> bool {
         lock(&self.topic_ids).get(&topic.name).is_some_and(|id| *id != topic.id)

@@ -14,6 +14,7 @@ mod fetch_sessions;
 mod groups;
 #[path = "../../tests/security/pki.rs"]
 mod pki;
+mod readers;
 mod records;
 mod released;
 mod security;

@@ -278,7 +278,8 @@ fn assert_kept_out(client: &mut TlsClient) {
     assert!(refuses(client, &with!(HeartbeatRequest { group_id: "g" }), GROUP));
     assert!(refuses(client, &with!(SyncGroupRequest { group_id: "g" }), GROUP));
     assert!(refuses(client, &commit_in_g("other"), GROUP));
-    let pending = p::PendingTopic { name: "other".into(), partitions: vec![Default::default()] };
+    let pending =
+        p::PendingTopic { name: "other".into(), topic_id: 0, partitions: vec![Default::default()] };
     let in_transaction = with!(TxnOffsetCommitRequest {
         transactional_id: "t",
         group_id: "g",

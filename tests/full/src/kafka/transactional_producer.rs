@@ -86,7 +86,7 @@ impl TransactionalProducer {
             generation_id: member.generation,
             member_id: member.id.clone(),
             group_instance_id: Some(group.into()),
-            topics: vec![PendingTopic { name: topic.into(), partitions }],
+            topics: vec![PendingTopic { name: topic.into(), topic_id: 0, partitions }],
         };
         let to = &mut member.coordinator;
         let stored = to.connection.call_at(to.address, TXN_OFFSET_COMMIT_VERSION, &request).await?;

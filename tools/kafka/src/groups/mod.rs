@@ -9,6 +9,7 @@ mod directory;
 mod expiry;
 mod group;
 mod guard;
+pub(crate) mod member_sessions;
 mod name;
 mod offset_cache;
 pub(crate) mod positions;
@@ -31,6 +32,7 @@ use self::consumer::Subscription;
 use self::coordinator::Coordinators;
 pub(crate) use self::group::{Group, Summary};
 pub(crate) use self::guard::GroupTopics;
+use self::member_sessions::MemberSessions;
 pub(crate) use self::name::GroupName;
 use self::positions::{Positions, has_storage};
 use self::usage::Retention;
@@ -87,6 +89,7 @@ pub(crate) struct Groups {
     cluster: Arc<Cluster>,
     pub(crate) coordinators: Arc<Coordinators>,
     pub(crate) positions: Positions,
+    pub(crate) sessions: MemberSessions,
 }
 
 impl Groups {
@@ -96,7 +99,8 @@ impl Groups {
         let coordinators = Arc::<Coordinators>::default();
         cluster.node.set_kafka_coordinators(&coordinators);
         tasks.spawn(coordinators.clone().run(cluster.clone()));
-        let groups = Arc::new(Groups { cluster, coordinators, positions });
+        let sessions = MemberSessions::default();
+        let groups = Arc::new(Groups { cluster, coordinators, positions, sessions });
         if let Some(retention) = groups.cluster.config.offsets_retention {
             tasks.spawn(expiry::run(groups.clone(), Retention(retention)));
         }

@@ -42,8 +42,18 @@ pub(crate) enum Committer<'a> {
     Operator,
     /// The change is refused if the consumer may still count lost or deleted records.
     Member(&'a ConsumerSession),
-    /// The change waits for the end of the transaction.
-    Transaction(&'a Claim),
+    /// The change waits for the end of the transaction. A member's is also refused as above.
+    Transaction(&'a Claim, Option<&'a ConsumerSession>),
+}
+
+impl<'a> Committer<'a> {
+    fn session(self) -> Option<&'a ConsumerSession> {
+        match self {
+            Committer::Operator => None,
+            Committer::Member(session) => Some(session),
+            Committer::Transaction(_, session) => session,
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -137,17 +147,16 @@ impl Positions {
         order: CommitOrder,
         committer: Committer<'_>,
     ) -> Result<(), ErrorCode> {
-        if matches!(committer, Committer::Member(it) if it.has_offsets_of_predecessor(topic)) {
+        if committer.session().is_some_and(|session| session.has_offsets_of_predecessor(topic)) {
             return Err(ErrorCode::ILLEGAL_GENERATION);
         }
         let removes = offsets.iter().any(|(_, offset)| offset.is_none());
         let storing = async {
             self.prepare(topic).await?;
-            let client = self.client(topic).in_order(order);
+            let client = in_session(self.client(topic).in_order(order), committer.session());
             let client = match committer {
-                Committer::Operator => client,
-                Committer::Member(session) => client.in_session(session.id()),
-                Committer::Transaction(claim) => client.with_claim(claim.clone()),
+                Committer::Operator | Committer::Member(_) => client,
+                Committer::Transaction(claim, _) => client.with_claim(claim.clone()),
             };
             client.store(group.as_str(), offsets).await
         };

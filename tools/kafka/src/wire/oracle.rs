@@ -130,8 +130,9 @@ where
     let bytes = encoded(&message, format);
     assert_eq!(decoded::<M>(bytes.clone(), format).unwrap(), message);
     fuzz::<M>(&bytes, format);
-    // The oracle lacks the versions that Kafka 4 has dropped.
-    if version < O::VERSIONS.min {
+    // The oracle lacks the versions that Kafka 4 has dropped, and the one that Kafka 4.4 has added.
+    let is_txn_offset_commit = std::any::type_name::<O>().contains("TxnOffsetCommit");
+    if version < O::VERSIONS.min || (is_txn_offset_commit && version > O::VERSIONS.max) {
         return;
     }
 

@@ -12,6 +12,7 @@ use crate::groups::consumer::{
     Assignor, Heartbeat, JOINING, LEAVING, Partitions, PatternMatches, RESTARTING, Subscription,
     TopicPartition, by_topic,
 };
+use crate::groups::member_sessions::SeenIn;
 use crate::groups::{Group, find_topics};
 use crate::lists::each;
 use crate::topic_pattern::TopicPattern;
@@ -117,6 +118,12 @@ impl Handler for ConsumerGroupHeartbeatRequest {
         let apply =
             move |group: &mut Group, now| Ok(group.consumer_heartbeat(&heartbeat, &find, now));
         let standing = call.use_group(&self.group_id, apply).await??;
+        call.groups.sessions.note(
+            &self.group_id,
+            &member_id,
+            &call.peer.session,
+            SeenIn::Heartbeat,
+        );
 
         let interval = if standing.is_reconciling { RECONCILING_INTERVAL } else { INTERVAL };
         let interval = interval.min(call.cluster.config.session_timeout / 3);

@@ -3,6 +3,7 @@
 use palisade_sidecar::security::Action;
 
 use crate::api::{Call, Handler};
+use crate::groups::member_sessions::SeenIn;
 use crate::groups::{Caller, Group};
 use crate::wire::{ErrorCode, Failure, api, messages};
 
@@ -43,6 +44,12 @@ impl Handler for HeartbeatRequest {
             group.classic_heartbeat(Caller { member_id, instance_id, generation }, &find, now)
         };
         call.use_group(&group_id, heartbeat).await?;
+        call.groups.sessions.note(
+            &group_id,
+            &self.member_id,
+            &call.peer.session,
+            SeenIn::Heartbeat,
+        );
         Ok(HeartbeatResponse::default())
     }
 }

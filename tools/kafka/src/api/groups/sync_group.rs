@@ -4,6 +4,7 @@ use bytes::Bytes;
 use palisade_sidecar::security::Action;
 
 use crate::api::{Call, Handler};
+use crate::groups::member_sessions::SeenIn;
 use crate::groups::{Caller, Group};
 use crate::wire::{ErrorCode, Failure, api, messages};
 
@@ -55,6 +56,8 @@ impl Handler for SyncGroupRequest {
         let request = self.clone();
         let sync = |group: &mut Group, now| group.sync_classic(request, now);
         let waiting = call.use_group(&self.group_id, sync).await?;
+        let session = &call.peer.session;
+        call.groups.sessions.note(&self.group_id, &self.member_id, session, SeenIn::SyncGroup);
         // A coordinator that loses its partition drops the requests that wait for it.
         Ok(waiting.await.or(Err(ErrorCode::NOT_COORDINATOR))?)
     }
