@@ -238,6 +238,26 @@ fn restored_stream_is_fitted_only_once_it_is_open() {
 }
 
 #[test]
+fn restored_stream_takes_limits_compaction_and_policy_only_as_it_opens() {
+    let mut cluster = Cluster::new();
+    let nothing = cluster.change(None, None);
+    cluster.configure(nothing.clone(), &[(RESTORING_LABEL, Some("1 2"))]);
+    let mut limit = nothing.clone();
+    let StreamChange::Declare { alter, .. } = &mut limit else { unreachable!() };
+    alter.retention_ms = Some(15_000);
+    let policy = cluster.change(None, Some(Policy::FailClosed));
+    let compact = vec![("palisade.compact".to_owned(), Some(String::new()))];
+
+    for (stream, labels) in [(limit.clone(), vec![]), (policy, vec![]), (nothing, compact)] {
+        let configuration = Configuration { operation: OperationId::random(), stream, labels };
+        let outcome = cluster.0.view.dry_run_configuration(&configuration);
+        assert!(format!("{outcome:?}").contains("being restored"), "{outcome:?}");
+    }
+
+    cluster.configure(limit, &[(RESTORING_LABEL, None), ("palisade.compact", Some(""))]);
+}
+
+#[test]
 fn partitions_that_have_their_replicas_get_a_term_with_the_new_policy() {
     let mut cluster = Cluster::new();
     cluster.start(2, "b");

@@ -12,7 +12,7 @@ use crate::state::outcome::{Done, Outcome};
 use crate::state::refusal::Refusal;
 use crate::state::stream::Reason;
 use crate::state::view::View;
-use crate::state::{AlterStream, REPLICAS_TARGET_LABEL, ReplicationChange};
+use crate::state::{AlterStream, REPLICAS_TARGET_LABEL, RESTORING_LABEL, ReplicationChange};
 
 impl View {
     pub(super) fn apply_configuration(&mut self, configuration: &Configuration) -> Outcome {
@@ -35,6 +35,13 @@ impl View {
 
     /// A refusal leaves the view partly changed.
     fn configure(&mut self, configuration: &Configuration) -> Result<Done, Refusal> {
+        // The change that opens a restored stream also sets what a closed stream refuses.
+        if let StreamChange::Declare { alter, .. } | StreamChange::Alter { alter, .. } =
+            &configuration.stream
+            && configuration.labels.iter().any(|(key, new)| key == RESTORING_LABEL && new.is_none())
+        {
+            self.remove_label(alter.stream, RESTORING_LABEL);
+        }
         let (name, done) = match &configuration.stream {
             StreamChange::Create(create) => (create.name.clone(), self.create_stream(create)?),
             StreamChange::CreateDeclared { create, min_replicas } => {
@@ -82,7 +89,7 @@ impl View {
             self.declare(alter.stream, change)?;
         }
         if change.replicas.is_some() {
-            self.stop_fitting(alter.stream, REPLICAS_TARGET_LABEL);
+            self.remove_label(alter.stream, REPLICAS_TARGET_LABEL);
         }
         Ok((name, self.alter_for_operator(alter)?))
     }

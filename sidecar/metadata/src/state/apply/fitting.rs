@@ -35,7 +35,7 @@ impl View {
             };
             let named: Vec<_> = self.streams().filter(is_named).map(|stream| stream.uuid).collect();
             for uuid in named {
-                self.stop_fitting(uuid, AUTOMATIC_POLICY_LABEL);
+                self.remove_label(uuid, AUTOMATIC_POLICY_LABEL);
             }
             // Nobody has chosen the count of coordinators that began on fewer than three hosts.
             if let Some(stream) = self.stream_by_name(TRANSACTIONS_STREAM)
@@ -71,6 +71,16 @@ impl View {
 
     /// Alters a stream for an operator. A named policy permanently replaces an automatic one.
     pub(super) fn alter_for_operator(&mut self, alter: &AlterStream) -> Result<Done, Refusal> {
+        if let Some(stream) = self.stream(alter.stream).filter(|_| self.has_defaults()) {
+            let differs = |new: Option<u64>, old| new.is_some_and(|new| new != old);
+            // A restore withholds the limits and the policy until its stream is whole.
+            if differs(alter.retention_bytes, stream.settings.retention_bytes)
+                || differs(alter.retention_ms, stream.settings.retention_ms)
+                || alter.policy.is_some_and(|policy| policy != stream.policy)
+            {
+                self.check_not_restoring(stream)?;
+            }
+        }
         let stream = self.stream(alter.stream).filter(|stream| self.has_automatic_policy(stream));
         let automatic = stream
             .map(|stream| Policy::default_for(stream.replicas, stream.ack_quorum))
@@ -78,13 +88,13 @@ impl View {
         let policy = alter.policy.or(automatic);
         let done = self.alter_with_groups(&AlterStream { policy, ..alter.clone() })?;
         if alter.policy.is_some() {
-            self.stop_fitting(alter.stream, AUTOMATIC_POLICY_LABEL);
+            self.remove_label(alter.stream, AUTOMATIC_POLICY_LABEL);
         }
         Ok(done)
     }
 
-    /// Removes one of the two labels, because an operator has named the value.
-    pub(super) fn stop_fitting(&mut self, stream: Uuid, label: &str) {
+    /// Removes a label without fitting the stream, if layout 11 is in force.
+    pub(super) fn remove_label(&mut self, stream: Uuid, label: &str) {
         let labelled = Labelled::Stream(stream);
         if let Some(mut labels) = self.labels(labelled).filter(|_| self.has_defaults()).cloned()
             && labels.remove(label).is_some()

@@ -78,6 +78,9 @@ impl View {
         if let Some(rule) = broken {
             return Err(Refusal::BadCompaction { rule: rule.to_owned() });
         }
+        if self.has_defaults() {
+            self.check_not_restoring(&stream)?;
+        }
         if self.compaction(uuid).is_none() {
             self.check_has_no_letters(&stream)?;
         }
