@@ -148,8 +148,9 @@ impl Archive {
         })
     }
 
-    /// Keeps the newest `keep` backups of each choice of streams, and the newest copy of every
-    /// stream. It is safe beside a running backup, but then leaves the objects to a later call.
+    /// Keeps the newest `keep` complete backups of each choice of streams, and the newest copy of
+    /// every stream. It is safe beside a running backup, but then leaves the objects to a later
+    /// call.
     pub fn prune(&self, keep: NonZeroUsize) -> BoxFuture<'_, Result<Pruned>> {
         self.prune_with(PruneOptions::new(keep))
     }
@@ -159,7 +160,7 @@ impl Archive {
         Box::pin(async move { prune::prune(&self.repository, &options).await })
     }
 
-    /// Chooses the backup of each stream, and checks that the site can take the streams.
+    /// Chooses the backup, and checks that the site can take the streams.
     ///
     /// # Errors
     ///

@@ -86,8 +86,7 @@ pub(crate) struct LogSettings {
 
 impl SavedStream {
     pub(crate) fn bytes(&self) -> u64 {
-        let objects = self.partitions.iter().flat_map(|it| &it.objects);
-        objects.map(|it| it.bytes).fold(0, u64::saturating_add)
+        self.partitions.iter().map(|log| log.bytes_from(0)).fold(0, u64::saturating_add)
     }
 
     pub(crate) fn is_compacted(&self) -> bool {
@@ -132,6 +131,12 @@ impl Replication {
 }
 
 impl SavedLog {
+    /// Returns the size of the objects that have records from `offset` on.
+    pub(crate) fn bytes_from(&self, offset: u64) -> u64 {
+        let objects = self.objects.iter().filter(|object| object.end > offset);
+        objects.map(|object| object.bytes).fold(0, u64::saturating_add)
+    }
+
     pub(crate) fn end(&self) -> u64 {
         self.objects.last().map_or(self.start, |it| it.end)
     }
@@ -168,6 +173,11 @@ impl Manifest {
         let noted =
             noted.filter_map(|it| it.strip_suffix(" was being restored, and is not included"));
         self.omitted.iter().map(String::as_str).chain(noted)
+    }
+
+    /// Returns whether the backup has every stream that it was to save.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.omitted().next().is_none() && !self.is_remnant
     }
 
     /// Makes this the remnant with only these streams. Returns whether that is a change.

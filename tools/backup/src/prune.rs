@@ -28,7 +28,7 @@ pub struct Pruned {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct PruneOptions {
-    /// How many backups of each choice of streams to keep.
+    /// How many complete backups of each choice of streams to keep.
     pub keep: NonZeroUsize,
     /// The streams whose last copies may be deleted with their backups.
     pub forget: Vec<String>,
@@ -58,11 +58,17 @@ struct KeptCopy {
     is_uncertain: bool,
 }
 
+#[derive(Default)]
+struct Count {
+    all: usize,
+    complete: usize,
+}
+
 /// Decides on the backups, newest first. No I/O.
 struct Policy<'a> {
     options: &'a PruneOptions,
     /// The backups so far of each source and choice of streams. Uncertain ones count apart.
-    counts: BTreeMap<(String, Vec<String>, bool), usize>,
+    counts: BTreeMap<(String, Vec<String>, bool), Count>,
     /// The kept copies of each stream name.
     copies: BTreeMap<String, Vec<KeptCopy>>,
     /// The streams that a kept backup has had to leave out.
@@ -85,8 +91,11 @@ impl<'a> Policy<'a> {
             .counts
             .entry((manifest.source.clone(), manifest.chosen.clone(), manifest.is_uncertain))
             .or_default();
-        *count += usize::from(!manifest.is_remnant);
-        let is_kept = *count <= keep && !manifest.is_remnant;
+        // Only a complete backup is one cut through all streams, so no other takes its place.
+        let newer = if manifest.is_complete() { count.complete } else { count.all };
+        let is_kept = newer < keep && !manifest.is_remnant;
+        count.all += usize::from(!manifest.is_remnant);
+        count.complete += usize::from(manifest.is_complete());
         let kept = manifest.streams.iter().filter(|it| is_kept || self.is_needed(it, manifest));
         let kept: Vec<_> = kept.collect();
         for stream in &kept {
@@ -252,9 +261,20 @@ mod tests {
     }
 
     #[test]
+    fn incomplete_backups_do_not_replace_complete_ones() {
+        use Fate::{Deleted, Kept};
+        let options = PruneOptions::new(2.try_into().unwrap());
+        let backups = [("a", "b"), ("a", "b"), ("a", "b"), ("ab", ""), ("ab", ""), ("ab", "")];
+
+        let fates = fates(&options, &backups.map(|(streams, omitted)| backup(streams, omitted)));
+
+        assert_eq!(fates, [Kept, Kept, Deleted, Kept, Kept, Deleted]);
+    }
+
+    #[test]
     fn omitted_stream_keeps_all_of_its_copies() {
         let options = PruneOptions::new(2.try_into().unwrap());
-        let backups = [("a", "b"), ("a", "b"), ("ab", ""), ("ab", ""), ("ab", "")];
+        let backups = [("a", "b"), ("a", "b"), ("ab", "c"), ("ab", "c"), ("ab", "c")];
 
         let fates = fates(&options, &backups.map(|it| backup(it.0, it.1)));
 
