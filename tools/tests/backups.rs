@@ -2,6 +2,9 @@
 
 use std::fs;
 
+use palisade_sidecar::client::{
+    AppendOptions, DataClient, DataClientConfig, ProducerClient, RecordBatch,
+};
 use serde_json::{Value, json};
 
 use crate::harness::Cluster;
@@ -64,6 +67,10 @@ fn half_restored_stream_refuses_clients_and_keeps_its_only_copy() {
         let (code, _, errors) = attempt(&cluster, client, "c\n");
         assert!(code != 0 && errors.contains("being restored"), "{client}: {errors}");
     }
+    for change in ["--retention-ms 1s", "--compact", "--policy fail-closed"] {
+        let (code, _, errors) = attempt(&cluster, &format!("stream set s {change}"), "");
+        assert!(code == 3 && errors.contains("being restored"), "{change}: {errors}");
+    }
     let (code, output, _) = attempt(&cluster, &format!("backup create {archive}"), "");
     assert!(code == 1 && output.contains("s is not included"), "{output}");
     run(&cluster, &format!("backup prune {archive} --keep 1"), "");
@@ -73,6 +80,70 @@ fn half_restored_stream_refuses_clients_and_keeps_its_only_copy() {
         Vec::from_iter(records.map(|it| json!([it["record"], it["time_us"].as_u64().unwrap()])))
     };
     assert_eq!(times(&run(&cluster, "consume s --json", "")), times(&original));
+}
+
+#[test]
+fn dead_job_stays_dead_through_restores_until_it_is_redriven() {
+    let cluster = Cluster::formed(1, 1);
+    let scratch = scratch();
+    let archive = scratch.path().display();
+    run(&cluster, "stream create q --kind queue", "");
+    run(&cluster, "produce q", "held\nrejected\nready\n");
+    run(&cluster, "queue receive q --wait 20s", "");
+    let job = run_json(&cluster, "queue receive q --wait 20s");
+    run(&cluster, &format!("queue reject q {}", job["receipt"].as_str().unwrap()), "");
+    let copy = |from: &str, to: &str| {
+        run(&cluster, &format!("backup create {archive}"), "");
+        run(&cluster, &format!("restore {archive} --stream {from} --as {to}"), "");
+        let counts = run_json(&cluster, &format!("queue show {to}"));
+        json!([counts["ready"], counts["dead"]])
+    };
+
+    assert_eq!([copy("q", "second"), copy("second", "third")], [json!([2, 1]), json!([2, 1])]);
+
+    run(&cluster, "queue redrive third", "");
+    assert_eq!(copy("third", "fourth"), json!([3, 0]));
+}
+
+/// The damage is in the last object of a larger stream, so the queue is usually full by then.
+#[test]
+fn restore_of_a_queue_continues_behind_a_crowd_of_producers() {
+    const PRODUCERS: u64 = 2_100;
+    let cluster = Cluster::formed(1, 1);
+    let scratch = scratch();
+    let archive = scratch.path().display();
+    run(&cluster, "stream create q --kind queue", "");
+    run(&cluster, "produce q --batch 1", "a\nb\nc\n");
+    run(&cluster, "stream create s", "");
+    for records in [format!("{}\n", "x".repeat(100_000)).repeat(50), "last\n".to_owned()] {
+        run(&cluster, "produce s", &records);
+        run(&cluster, &format!("backup create {archive}"), "");
+    }
+    let files = fs::read_dir(scratch.path().join("batches")).unwrap();
+    let mut objects = files.map(|file| file.unwrap().path());
+    let object = objects.find(|path| fs::read(path).unwrap().ends_with(b"last")).unwrap();
+    let intact = fs::read(&object).unwrap();
+    let other = Cluster::formed(1, 1);
+    fs::write(&object, vec![0; intact.len()]).unwrap();
+    assert_eq!(attempt(&other, &format!("restore {archive}"), "").0, 1);
+    fs::write(&object, intact).unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    runtime.block_on(async {
+        let client = DataClient::new(DataClientConfig::new(vec![other.address("n1")]));
+        let produce = async || {
+            let mut job = RecordBatch::builder(8);
+            job.push(b"new").unwrap();
+            let mut producer = ProducerClient::new(client.clone(), "q", 0);
+            producer.append(job.finish(), AppendOptions::default()).await.unwrap();
+        };
+        for _ in 0..PRODUCERS / 50 {
+            futures_util::future::join_all((0..50).map(|_| produce())).await;
+        }
+    });
+
+    run(&other, &format!("restore {archive}"), "");
+
+    assert_eq!(run_json(&other, "queue show q")["ready"], PRODUCERS + 3);
 }
 
 #[test]

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use palisade_engine_format::{BatchError, Record, RecordBatch, RecordBatchBuilder};
 
+use super::run::DeadReason;
+
 /// Holds a record back for this many milliseconds after its append. The value is a decimal number,
 /// and any other value is ignored.
 pub const DELAY_HEADER: &str = "palisade-delay-ms";
@@ -15,9 +17,33 @@ pub const DELIVERIES_HEADER: &str = "palisade-deliveries";
 pub const ORIGIN_HEADER: &str = "palisade-origin";
 /// On a dead letter in a cluster: the id of its queue, as 32 hexadecimal digits.
 pub const ORIGIN_ID_HEADER: &str = "palisade-origin-id";
+/// On a job that was dead in a backup: its reason, a space and its deliveries. It starts dead.
+pub(super) const DEAD_HEADER: &str = "palisade-dead";
 
-const OWN_HEADERS: [&str; 5] =
-    [DELAY_HEADER, REASON_HEADER, DELIVERIES_HEADER, ORIGIN_HEADER, ORIGIN_ID_HEADER];
+const OWN_HEADERS: [&str; 6] =
+    [DELAY_HEADER, REASON_HEADER, DELIVERIES_HEADER, ORIGIN_HEADER, ORIGIN_ID_HEADER, DEAD_HEADER];
+
+/// The value of [`DEAD_HEADER`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Death {
+    pub(super) reason: DeadReason,
+    pub(super) deliveries: u32,
+}
+
+impl Death {
+    /// Returns `None` unless the record has the header with a valid value.
+    pub(super) fn of(record: &Record<'_>) -> Option<Death> {
+        let (_, value) = record.headers().find(|(name, _)| *name == DEAD_HEADER)?;
+        let (name, deliveries) = str::from_utf8(value).ok()?.split_once(' ')?;
+        let reasons = [DeadReason::Rejected, DeadReason::Released, DeadReason::TimedOut];
+        let reason = reasons.into_iter().find(|reason| reason.as_str() == name)?;
+        Some(Death { reason, deliveries: deliveries.parse().ok()? })
+    }
+
+    pub(super) fn to_value(self) -> String {
+        format!("{} {}", self.reason.as_str(), self.deliveries)
+    }
+}
 
 /// Returns a copy of the batch whose records a queue holds back for `delay`.
 ///

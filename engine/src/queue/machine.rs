@@ -1,8 +1,8 @@
 //! The rules of a queue, as a state machine that does no I/O and reads no clock.
 //!
 //! Two offsets divide the log. Below `cursor`, a record is either in a run or finished. From
-//! `cursor` to `scanned` lies the backlog, which is only counted; its delayed records already have
-//! runs. Nothing is known about the log after `scanned`.
+//! `cursor` to `scanned` lies the backlog, which is only counted; its delayed and dead records
+//! already have runs. Nothing is known about the log after `scanned`.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -11,6 +11,7 @@ use std::time::Duration;
 use palisade_engine_format::WallTime;
 use palisade_engine_format::id::{Offset, StreamId};
 
+use super::headers::Death;
 use super::lock_note::HeldLock;
 use super::progress::Progress;
 use super::receipt::GENERATION_SHIFT;
@@ -26,6 +27,9 @@ pub(super) const DELAYED_RUNS_FULL: usize = RUNS_MAX / 2;
 /// With this many delayed and ready runs, the scan pauses. The margin is for the records that were
 /// accepted before the scan had seen the earlier ones.
 const SCANNED_RUNS_MAX: usize = RUNS_MAX / 8 * 7;
+/// With this many runs beside the delayed ones, a record that arrives dead counts as an ordinary
+/// one. A table that is full of runs in the backlog could never move its cursor again.
+const DEAD_ARRIVALS_FULL: usize = RUNS_MAX / 4;
 /// The size of a snapshot without runs, and of each run in it.
 const SNAPSHOT_BYTES_MIN: usize = 82;
 const SNAPSHOT_BYTES_PER_RUN: usize = 52;
@@ -248,6 +252,17 @@ impl Machine {
         self.scan(0, end);
     }
 
+    /// Makes the next records of the log dead, up to `end`.
+    pub(super) fn scan_dead(&mut self, end: u64, appended: WallTime, death: Death) {
+        let start = self.progress.scanned;
+        if self.runs.len() - self.runs.delayed_len() >= DEAD_ARRIVALS_FULL {
+            return self.scan(end - start, end);
+        }
+        let run = Run::new(end, appended, Phase::dead(death.reason));
+        self.runs.insert(start, Run { deliveries: death.deliveries, ..run });
+        self.scan(0, end);
+    }
+
     /// Returns the first offset of the backlog, if there is a backlog and room for another run.
     pub(super) fn next_waiting(&self) -> Option<u64> {
         let Progress { cursor, scanned, .. } = self.progress;
@@ -420,10 +435,12 @@ impl Machine {
         lock.into_iter().chain(delay.map(Duration::from_micros)).min()
     }
 
-    /// Returns the first dead run that can be forwarded and ends after `from`.
+    /// Returns the first dead run that can be forwarded and ends after `from`. As in
+    /// [`next_ready`](Self::next_ready), a run in the backlog waits for the cursor.
     pub(super) fn next_dead(&self, from: u64) -> Option<(u64, Run)> {
         let start = self.runs.containing(from).map_or(from, |(start, _)| start);
-        self.runs.containing(self.runs.next_dead(start)?)
+        self.runs
+            .containing(self.runs.next_dead(start).filter(|start| *start < self.progress.cursor)?)
     }
 
     /// Stops offering a part of a dead run as dead letters. It stays in the queue.

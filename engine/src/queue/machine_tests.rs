@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use palisade_engine_format::WallTime;
 
+use super::headers::Death;
 use super::machine::{Machine, Now, RUNS_MAX, Room, Settlement};
+use super::run::DeadReason;
 use super::settings::QueueSettings;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -40,6 +42,17 @@ fn due_record_in_the_backlog_waits_for_the_cursor() {
     assert_eq!(machine.next_ready(), None);
     machine.admit(3, 3, WallTime(0));
     assert_eq!(machine.next_waiting(), Some(2), "the cursor skips the delayed record");
+}
+
+#[test]
+fn record_that_arrives_dead_is_forwarded_only_behind_the_cursor() {
+    let mut machine = with_backlog(1);
+
+    machine.scan_dead(2, WallTime(0), Death { reason: DeadReason::Rejected, deliveries: 3 });
+
+    assert_eq!((machine.stats(at(1)).dead, machine.next_dead(0)), (1, None));
+    machine.admit(2, 2, WallTime(0));
+    assert_eq!(machine.next_dead(0).map(|(start, run)| (start, run.deliveries)), Some((1, 3)));
 }
 
 #[test]

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use futures_util::stream::{self, LocalBoxStream, StreamExt};
 use palisade_engine_format::id::Offset;
-use palisade_engine_format::{RecordLayout, StoredBatch};
+use palisade_engine_format::{RecordLayout, StoredBatch, StoredRecord};
 use palisade_engine_store::ReadError;
 
-use super::headers::delay_of;
+use super::headers::{Death, delay_of};
 use super::machine::{Machine, Now};
 use super::records::{Chunk, end_of_gap};
 use crate::handles::{Partition, Reader};
@@ -125,21 +125,25 @@ impl Scanner {
     }
 }
 
-/// Passes the next records of a chunk to the machine, in groups that have the same delay.
+/// Passes the next records of a chunk to the machine, in groups that start in the same state.
 fn scan_records(chunk: &Chunk, machine: &mut Machine, now: Now) {
+    let state_of =
+        |record: &StoredRecord| (Death::of(&record.as_record()), delay_of(&record.as_record()));
     let mut records = chunk.records(machine.scanned()..chunk.offsets.end).peekable();
     for _ in 0..STEP_RUNS_MAX {
         let Some(first) = records.next() else { return };
-        let delay = delay_of(&first.as_record());
+        let state = state_of(&first);
         let mut count = 1;
-        while records.next_if(|next| delay_of(&next.as_record()) == delay).is_some() {
+        while records.next_if(|next| state_of(next) == state).is_some() {
             count += 1;
         }
         let end = machine.scanned() + count;
-        match delay {
-            // Append times never decrease, so one wrong clock can leave them ahead.
-            Some(delay) => machine.scan_delayed(end, first.append_time().min(now.wall), delay),
-            None => machine.scan(count, end),
+        // Append times never decrease, so one wrong clock can leave them ahead.
+        let appended = first.append_time().min(now.wall);
+        match state {
+            (Some(death), _) => machine.scan_dead(end, appended, death),
+            (None, Some(delay)) => machine.scan_delayed(end, appended, delay),
+            (None, None) => machine.scan(count, end),
         }
     }
 }

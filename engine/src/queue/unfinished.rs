@@ -5,9 +5,11 @@
 use std::collections::BTreeMap;
 
 use palisade_engine_format::id::Offset;
-use palisade_engine_format::{RecordBatch, RecordLayout, StoredBatch, WallTime};
+use palisade_engine_format::{
+    Record, RecordBatch, RecordBatchBuilder, RecordLayout, StoredBatch, WallTime,
+};
 
-use super::headers::{DELAY_HEADER, delay_of};
+use super::headers::{DEAD_HEADER, DELAY_HEADER, Death, delay_of};
 use super::machine::{PROGRESS_KEY, RUN_PREFIX};
 use super::progress::Progress;
 use super::run::{Phase, Run};
@@ -58,12 +60,17 @@ impl QueueReplay {
 }
 
 impl UnfinishedJobs {
-    /// Returns the unfinished jobs of a batch, each with the delay that it has left at `now`.
-    pub fn jobs_in(&self, stored: &StoredBatch, now: WallTime) -> Result<RecordBatch, StateError> {
+    /// Returns the unfinished jobs of a batch, each with the delay that it has left at `now`. Dead
+    /// jobs get a header, so the jobs may need more than one batch.
+    pub fn jobs_in(
+        &self,
+        stored: &StoredBatch,
+        now: WallTime,
+    ) -> Result<Vec<RecordBatch>, StateError> {
         let offset = stored.base_offset();
         let jobs = match Entry::of(stored).map(|entry| entry.attachment()) {
             None => self.select(stored, None, now),
-            Some(None) => Some(RecordBatch::default()),
+            Some(None) => Some(Vec::new()),
             Some(Some(body)) => StoredBatch::decode(&body)
                 .ok()
                 .and_then(|copy| self.select(&copy, Some(offset.0), now)),
@@ -71,32 +78,54 @@ impl UnfinishedJobs {
         jobs.ok_or(StateError::Undecodable { offset })
     }
 
-    fn select(&self, batch: &StoredBatch, copy: Option<u64>, now: WallTime) -> Option<RecordBatch> {
-        let mut jobs = RecordBatch::builder();
+    fn select(
+        &self,
+        batch: &StoredBatch,
+        copy: Option<u64>,
+        now: WallTime,
+    ) -> Option<Vec<RecordBatch>> {
+        let mut jobs = Vec::new();
         for (Offset(offset), record) in batch.full_records().ok()? {
-            let run = self.runs.range(..=offset).next_back().map(|(_, run)| run);
-            let due = match run.filter(|run| offset < run.end) {
-                Some(run) if run.copy != copy => continue,
-                Some(Run { phase: Phase::Delayed { due }, .. }) => due.0,
-                Some(_) => 0,
-                None if copy.is_some() || offset < self.cursor => continue,
-                None => delay_of(&record)
-                    .map_or(0, |delay| batch.append_time().0.saturating_add(microseconds(delay))),
-            };
-            // A delay only gets shorter, so the batch still fits.
+            let run = self.runs.range(..=offset).next_back().map(|(_, run)| *run);
             let delay = delay_of(&record).map_or(0, microseconds);
+            let (due, death) = match run.filter(|run| offset < run.end) {
+                Some(run) if run.copy != copy => continue,
+                Some(Run { phase: Phase::Delayed { due }, .. }) => (due.0, None),
+                Some(Run { phase: Phase::Dead { reason, .. }, deliveries, .. }) => {
+                    (0, Some(Death { reason, deliveries }))
+                }
+                Some(_) => (0, None),
+                None if copy.is_some() || offset < self.cursor => continue,
+                None => (batch.append_time().0.saturating_add(delay), Death::of(&record)),
+            };
             let left_ms = (due.saturating_sub(now.0).min(delay) / 1000).to_string();
-            let headers: Vec<_> = record
-                .headers()
-                .map(|it| {
-                    if delay > 0 && it.0 == DELAY_HEADER { (it.0, left_ms.as_bytes()) } else { it }
-                })
-                .collect();
-            match batch.encoding().layout {
-                RecordLayout::Plain => jobs.push(record.value()).ok()?,
-                _ => jobs.push_record(&record.with_headers(&headers)).ok()?,
+            let kept = record.headers().filter(|(name, _)| *name != DEAD_HEADER);
+            let headers = Vec::from_iter(kept.map(|(name, value)| {
+                (name, if delay > 0 && name == DELAY_HEADER { left_ms.as_bytes() } else { value })
+            }));
+            let job = match batch.encoding().layout {
+                RecordLayout::Plain => Record::new(record.value()),
+                _ => record.with_headers(&headers),
+            };
+            if let Some(value) = death.map(Death::to_value) {
+                let marked = [&headers[..], &[(DEAD_HEADER, value.as_bytes())]].concat();
+                // A job at the limit of its size has no room for the header, but must not be lost.
+                if push(&mut jobs, &job.with_headers(&marked)).is_some() {
+                    continue;
+                }
             }
+            push(&mut jobs, &job)?;
         }
-        Some(jobs.finish())
+        Some(jobs.into_iter().map(RecordBatchBuilder::finish).collect())
     }
+}
+
+/// Adds a job to the last batch, or else to a new one. Returns `None` if it fits into no batch.
+fn push(batches: &mut Vec<RecordBatchBuilder>, job: &Record<'_>) -> Option<()> {
+    if batches.last_mut().is_none_or(|last| last.push_record(job).is_err()) {
+        let mut batch = RecordBatch::builder();
+        batch.push_record(job).ok()?;
+        batches.push(batch);
+    }
+    Some(())
 }

@@ -46,7 +46,7 @@ pub(super) async fn is_allowed(
 
 async fn catalog(source: &Source) -> Option<Catalog> {
     match source.view() {
-        Some(view) => Some(Catalog::of(&view, false, None, Vec::new())),
+        Some(view) => Some(Catalog::of(&view, false, Default::default(), Vec::new())),
         None => serde_json::from_slice(&source.elsewhere(CATALOG_PATH.to_owned()).await?.body).ok(),
     }
 }

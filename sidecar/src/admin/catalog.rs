@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use palisade_engine::io::clock::Clock;
 use palisade_sidecar_metadata::host::clock::HostClock;
 use palisade_sidecar_metadata::state::{
-    Labelled, PausedRetention, QueueConfig, Stream, StreamRole, View,
+    Duty, Labelled, PausedRetention, QueueConfig, Stream, StreamRole, View,
 };
 use palisade_sidecar_metadata::status::Finding;
 use serde::{Deserialize, Serialize};
@@ -30,6 +30,10 @@ pub struct Catalog {
     /// The space that new replicas may take on all nodes together, if every node has reported it.
     #[serde(default)]
     pub free_bytes: Option<u64>,
+    /// The space that new replicas may take on each node that has reported it, by the node's name.
+    /// Release 0.4.0 reports only the sum.
+    #[serde(default)]
+    pub room_bytes: BTreeMap<String, u64>,
     /// The voter's time, in milliseconds since 1970. Release 0.3.0 does not report it.
     #[serde(default)]
     pub time_ms: Option<u64>,
@@ -67,7 +71,7 @@ impl Catalog {
     pub(super) fn of(
         view: &View,
         has_majority: bool,
-        free_bytes: Option<u64>,
+        room_bytes: BTreeMap<String, u64>,
         silent_nodes: Vec<String>,
     ) -> Catalog {
         let entry = |stream: &Stream| CatalogEntry {
@@ -78,12 +82,14 @@ impl Catalog {
             queue: view.queue_config(stream.uuid).cloned(),
         };
         let streams = view.streams().map(entry).collect();
+        let nodes = view.nodes().filter(|node| node.duty != Duty::Retired);
         Catalog {
             cluster: view.cluster,
             index: view.index,
             has_majority,
             streams,
-            free_bytes,
+            free_bytes: nodes.map(|node| room_bytes.get(&node.name)).sum(),
+            room_bytes,
             silent_nodes,
             time_ms: Some(HostClock.wall().0 / 1000),
         }

@@ -184,16 +184,17 @@ pub(super) async fn list_elections(State(source): State<Source>) -> Response {
 pub(super) async fn catalog(State(source): State<Source>) -> Response {
     let Some(view) = source.view() else { return no_metadata() };
     let health = source.role().map(MetadataRole::health);
-    let free_bytes = health.as_ref().and_then(|health| {
-        let nodes = view.nodes().filter(|node| node.duty != Duty::Retired);
-        nodes.map(|node| Some(health.report(node.id)?.disk_usage.as_ref()?.room_bytes)).sum()
+    let room_bytes = view.nodes().filter_map(|node| {
+        let bytes = health.as_ref()?.report(node.id)?.disk_usage.as_ref()?.room_bytes;
+        Some((node.name.clone(), bytes))
     });
+    let room_bytes = room_bytes.collect();
     let silent = view.nodes().filter(|node| {
         let is_unheard = health.as_ref().is_some_and(|health| health.report(node.id).is_none());
         is_unheard && !node.gone && node.duty == Duty::Serving
     });
     let silent = silent.map(|node| node.name.clone()).collect();
-    Json(super::Catalog::of(&view, source.status().majority.held, free_bytes, silent))
+    Json(super::Catalog::of(&view, source.status().majority.held, room_bytes, silent))
         .into_response()
 }
 

@@ -133,6 +133,14 @@ pub(crate) trait Target: Debug + Send + Sync {
         existing: Option<Existing>,
     ) -> BoxFuture<'a, Result<Vec<Destination>>>;
 
+    /// Checks that the disks which have got the streams have room for the rest of their records.
+    fn check_placement<'a>(
+        &'a self,
+        _streams: Vec<(&'a SavedStream, &'a [Destination])>,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(ready(Ok(())))
+    }
+
     /// Replaces the mark of a closed stream.
     fn remark<'a>(&'a self, saved: &'a SavedStream, mark: Mark) -> BoxFuture<'a, Result<()>>;
 

@@ -33,7 +33,8 @@ pub enum BackupCommand {
     Prune {
         #[command(flatten)]
         archive: ArchiveArgs,
-        /// Keep the newest N, at least 1. Backups with different --stream flags are counted apart.
+        /// Keep the newest N complete backups, at least 1. Backups with different --stream flags
+        /// are counted apart.
         #[arg(long, value_name = "N")]
         keep: NonZeroUsize,
         /// Let the last copies of these streams go with their backups.
@@ -90,9 +91,13 @@ pub struct BackupCreateArgs {
 pub struct RestoreArgs {
     #[command(flatten)]
     pub common: BackupCreateArgs,
-    /// The id or number of the backup [default: for each stream, the newest that has it].
+    /// The id or number of the backup [default: the one that has the newest copy of every stream].
     #[arg(long, value_name = "ID")]
     pub backup: Option<String>,
+    /// Take each stream from the newest backup that has it. Consumers may then skip records, and
+    /// transactions may be torn.
+    #[arg(long, conflicts_with = "backup")]
+    pub mix_backups: bool,
     /// Restore one stream under this name.
     #[arg(long = "as", value_name = "NAME")]
     pub rename: Option<String>,

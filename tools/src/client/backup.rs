@@ -116,6 +116,7 @@ pub(crate) async fn restore(args: &RestoreArgs, json: bool) -> anyhow::Result<Ou
     let site = connect(&args.common).await?;
     let mut options = RestoreOptions::default();
     options.backup.clone_from(&args.backup);
+    options.mix_backups = args.mix_backups;
     options.streams.clone_from(&args.common.stream);
     options.rename.clone_from(&args.rename);
     options.replicas = args.replicas;

@@ -77,6 +77,8 @@ impl Promises {
 
     pub(super) async fn check(&self, cluster: &Cluster, archive: &Archive) -> anyhow::Result<()> {
         let mut options = RestoreOptions::default();
+        // Each stream's promise is that of its newest backup.
+        options.mix_backups = true;
         options.streams.extend(self.logs.iter().map(|log| log.stream.clone()));
         options
             .streams

@@ -2,6 +2,7 @@
 
 mod dead_letters;
 mod new_stream;
+mod space;
 mod target;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,13 +39,13 @@ impl Cluster {
         self.admin.catalog(self.deadline).await.cannot("list", "the streams")
     }
 
+    fn partition(&self, stream: &str, stream_id: u128, partition: u32) -> TransferClient {
+        let stream = stream.to_owned();
+        TransferClient { client: self.client.clone(), stream, stream_id, partition }
+    }
+
     fn log(&self, stream: &str, stream_id: u128, partition: u32) -> Log {
-        Log::Remote(TransferClient {
-            client: self.client.clone(),
-            stream: stream.to_owned(),
-            stream_id,
-            partition,
-        })
+        Log::Remote(self.partition(stream, stream_id, partition))
     }
 
     async fn add_groups(&self, saved: &mut SavedStream) -> Result<(), ClientError> {

@@ -10,6 +10,7 @@ use palisade_sidecar::types::{AUTOMATIC_POLICY_LABEL, Duty, Policy, REPLICAS_TAR
 use tokio::time::{Instant, sleep};
 
 use super::new_stream::NewStream;
+use super::space::Shares;
 use super::{Cluster, dead_letters, replication_of};
 use crate::error::Context;
 use crate::manifest::{Replication, SavedStream};
@@ -57,14 +58,20 @@ impl Target for Cluster {
                 fit_stream(self, saved, entry, options.replicas, &hosts)
             });
             notes.extend(run_all(fits.collect(), LOGS_AT_ONCE).await?.into_iter().flatten());
-            // A queue gets only its unfinished jobs, whose size is unknown.
-            let new =
-                streams.iter().filter(|it| !entries.contains_key(&it.name) && it.queue.is_none());
-            let needed = new.map(|it| it.bytes().saturating_mul(it.replication().replicas.into()));
+            // A queue counts with its whole log, which is little more than its unfinished jobs.
+            let new = streams.iter().filter(|saved| !entries.contains_key(&saved.name));
+            let partitions = Vec::from_iter(new.flat_map(|saved| {
+                let replicas = saved.replication().replicas;
+                saved.partitions.iter().map(move |log| (log.bytes_from(0), replicas))
+            }));
+            let needed =
+                partitions.iter().map(|(bytes, replicas)| bytes.saturating_mul((*replicas).into()));
             check_space(
                 needed.fold(0, u64::saturating_add),
                 catalog.free_bytes.unwrap_or(u64::MAX),
             )?;
+            Shares::estimate(partitions, hosts.serving_nodes, &catalog.room_bytes)
+                .check(&catalog.room_bytes, "add space, or choose fewer streams or replicas")?;
             Ok(notes)
         })
     }
@@ -89,12 +96,34 @@ impl Target for Cluster {
             let destinations = saved.partitions.iter().map(|log| match saved.queue {
                 None => Destination::Log(self.log(name, stream_id, log.index)),
                 Some(_) => Destination::Queue {
-                    client: self.client.clone(),
-                    name: name.clone(),
+                    queue: self.partition(name, stream_id, log.index),
                     producer_id: mark.producer_id(),
                 },
             });
             Ok(destinations.collect())
+        })
+    }
+
+    fn check_placement<'a>(
+        &'a self,
+        streams: Vec<(&'a SavedStream, &'a [Destination])>,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let room_bytes = self.catalog().await?.room_bytes;
+            let bytes = streams.iter().map(|(saved, _)| saved.bytes()).fold(0, u64::saturating_add);
+            if room_bytes.values().all(|room| bytes <= *room) {
+                return Ok(());
+            }
+            let mut lookups = Vec::new();
+            for (saved, destinations) in streams {
+                lookups.push(lacking_bytes(self, saved, destinations));
+            }
+            let mut shares = Shares::default();
+            for (nodes, bytes) in run_all(lookups, LOGS_AT_ONCE).await?.into_iter().flatten() {
+                nodes.iter().for_each(|node| shares.add(node, bytes));
+            }
+            let remedy = "add space, or move replicas away with `palisade partition replicas`";
+            shares.check(&room_bytes, remedy)
         })
     }
 
@@ -121,12 +150,40 @@ impl Target for Cluster {
     }
 }
 
+/// Returns the nodes of each partition of a stream, and the size of the records that it lacks.
+async fn lacking_bytes(
+    cluster: &Cluster,
+    saved: &SavedStream,
+    destinations: &[Destination],
+) -> Result<Vec<(Vec<String>, u64)>> {
+    let name = &saved.name;
+    let placed = cluster.admin.partitions(Some(name), cluster.deadline).await;
+    let placed = placed.cannot("list the partitions of", name)?;
+    let mut nodes =
+        BTreeMap::from_iter(placed.into_iter().map(|entry| (entry.index, entry.replicas)));
+    let mut lacking = Vec::new();
+    for (log, destination) in saved.partitions.iter().zip(destinations) {
+        let done = match destination {
+            Destination::Log(copy) => copy.bounds().await?.watermarks.committed.0,
+            // Jobs get new offsets, so this assumes that the queue has only restored ones.
+            Destination::Queue { queue, .. } => {
+                let bounds = queue.bounds().await.cannot("read", name)?;
+                log.start.saturating_add(bounds.watermarks.committed.0)
+            }
+        };
+        lacking.push((nodes.remove(&log.index).unwrap_or_default(), log.bytes_from(done)));
+    }
+    Ok(lacking)
+}
+
 /// The hosts of the cluster, counted as for a creation.
 struct Hosts {
     /// A host that is down or drained counts, so that an outage never lowers an ack quorum.
     count: u8,
     /// The names of the nodes that are down, drained or not admitted.
     absent_nodes: Vec<String>,
+    /// The other nodes, each with the number of its replicas.
+    serving_nodes: Vec<(String, u32)>,
 }
 
 impl Hosts {
@@ -149,8 +206,10 @@ impl Hosts {
         nodes.retain(NodeEntry::is_lasting);
         let hosts = admin.hosts(*deadline).await.cannot("list", "the hosts")?;
         let count = NodeEntry::count_hosts(&nodes, &hosts).try_into().unwrap_or(u8::MAX);
-        nodes.retain(|node| node.gone || node.duty != Duty::Serving);
-        Ok(Hosts { count, absent_nodes: nodes.into_iter().map(|node| node.name).collect() })
+        let serving = nodes.extract_if(.., |node| !node.gone && node.duty == Duty::Serving);
+        let serving_nodes = serving.map(|node| (node.name, node.replicas)).collect();
+        let absent_nodes = nodes.into_iter().map(|node| node.name).collect();
+        Ok(Hosts { count, absent_nodes, serving_nodes })
     }
 
     /// Gives a stream as many as possible of `replicas_target`. It gains the rest as hosts join, but

@@ -4,7 +4,7 @@ use bytes::{Buf, Bytes};
 use futures_util::future::{BoxFuture, OptionFuture, join};
 use palisade_engine::StoredBatch;
 #[cfg(feature = "cluster")]
-use palisade_sidecar::client::{DataClient, ProducerClient};
+use palisade_sidecar::client::TransferClient;
 use tokio::sync::Semaphore;
 
 use super::SiteClock;
@@ -25,8 +25,7 @@ pub(crate) enum Destination {
     /// A node starts a new queue's log with its own state, so the jobs cannot keep their offsets.
     #[cfg(feature = "cluster")]
     Queue {
-        client: DataClient,
-        name: String,
+        queue: TransferClient,
         producer_id: u64,
     },
 }
@@ -50,13 +49,10 @@ impl Destination {
                     has_expired_records(saved, log, clock).await
                 }
                 #[cfg(feature = "cluster")]
-                Destination::Queue { client, name, producer_id } => {
-                    let producer =
-                        ProducerClient::named(client.clone(), name, saved.index, *producer_id, 0);
-                    let name = format!("{name}/{}", saved.index);
-                    super::jobs::restore_jobs(repository, saved, producer, &name, clock)
-                        .await
-                        .map(|()| false)
+                Destination::Queue { queue, producer_id } => {
+                    super::jobs::restore_jobs(repository, saved, queue, *producer_id, clock)
+                        .await?;
+                    Ok(false)
                 }
             }
         })
@@ -85,11 +81,15 @@ pub(crate) async fn restore_log(
     if saved.objects.is_empty() {
         log.import(saved.start, Bytes::new()).await?;
     }
-    if log.bounds().await?.watermarks.committed.0 == saved.end() {
-        Ok(())
-    } else {
-        Err("another writer has changed the log").cannot("restore", log)
+    let marks = log.bounds().await?.watermarks;
+    if marks.committed.0 != saved.end() {
+        return Err("another writer has changed the log").cannot("restore", log);
     }
+    if marks.log_start.0 > saved.start {
+        let why = "restored records have been deleted; delete the stream, and restore it again";
+        return Err(why).cannot("restore", log);
+    }
+    Ok(())
 }
 
 async fn import(

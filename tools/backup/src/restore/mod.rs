@@ -33,8 +33,11 @@ use crate::{LARGE_COPIES_MAX, LOGS_AT_ONCE, Result, Summary, run_all};
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct RestoreOptions {
-    /// A backup's id or number. By default, each stream comes from the newest backup that has it.
+    /// A backup's id or number. By default, the streams' newest copies must be in one backup.
     pub backup: Option<String>,
+    /// Take each stream from the newest backup that has it. Streams from different backups are not
+    /// one cut, so consumers may skip records, and transactions may be torn.
+    pub mix_backups: bool,
     /// Only these streams.
     pub streams: Vec<String>,
     /// Another name for the only stream.
@@ -83,10 +86,14 @@ impl<'a> RestorePlan<'a> {
         if let Some(name) = &options.rename {
             check_new_name(name, sources.streams.len())?;
         }
-        let names = Vec::from_iter(sources.streams.keys().map(|it| options.name_of(it).to_owned()));
-        let mut existing = target.existing(&names).await?;
-        sources.follow_marks(repository, &existing, options).await?;
-        let Sources { id, streams, notes } = sources;
+        let names_in = |sources: &Sources| {
+            Vec::from_iter(sources.streams.keys().map(|name| options.name_of(name).to_owned()))
+        };
+        let mut existing = target.existing(&names_in(&sources)).await?;
+        sources.settle(repository, &existing, options).await?;
+        let names = names_in(&sources);
+        let Sources { id, streams, notes, saved_notes } = sources;
+        let notes = [saved_notes, notes].concat();
         let (mut streams, ids): (Vec<_>, Vec<_>) = streams.into_values().unzip();
         streams.iter_mut().zip(&names).for_each(|(stream, name)| stream.name.clone_from(name));
         let mut marks: BTreeMap<_, _> = names.iter().cloned().zip(Mark::of_all(&streams)).collect();
@@ -184,6 +191,8 @@ impl<'a> RestorePlan<'a> {
             }
             destinations.extend(run_wave(creations).await?);
         }
+        let placed = streams.iter().map(|stream| &stream.saved).zip(&destinations);
+        target.check_placement(placed.map(|(saved, logs)| (saved, &logs[..])).collect()).await?;
         let large_copies = &Semaphore::new(LARGE_COPIES_MAX);
         let mut fills = Vec::new();
         for (stream, destinations) in streams.iter().zip(&destinations) {

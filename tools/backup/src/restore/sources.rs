@@ -1,4 +1,5 @@
-//! Chooses the backup from which each stream is restored.
+//! Chooses the backup from which the streams are restored. Only the streams of one backup are one
+//! cut, so they come from several only if the operator asks for that.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,11 +7,11 @@ use super::RestoreOptions;
 use crate::BackupError::Refused;
 use crate::Result;
 use crate::error::describe;
-use crate::manifest::SavedStream;
+use crate::manifest::{Manifest, SavedStream};
 use crate::repository::Repository;
 use crate::site::Existing;
 
-/// The streams of a restore, each from the newest backup that has it.
+/// The streams of a restore.
 #[derive(Debug, Default)]
 pub(super) struct Sources {
     /// The newest of the backups that are used.
@@ -18,9 +19,12 @@ pub(super) struct Sources {
     /// Each stream with the id of its backup, by name.
     pub(super) streams: BTreeMap<String, (SavedStream, String)>,
     pub(super) notes: Vec<String>,
+    /// The notes of the backups that are used.
+    pub(super) saved_notes: Vec<String>,
 }
 
 impl Sources {
+    /// Takes each stream from the newest backup that has it.
     pub(super) async fn find(repository: &Repository, options: &RestoreOptions) -> Result<Sources> {
         let mut ids = repository.find(options.backup.as_deref()).await?.into_iter();
         let mut sources = Sources::default();
@@ -45,9 +49,7 @@ impl Sources {
                 wanted = Some(lacking.collect());
             }
             if is_used && !is_named {
-                sources
-                    .notes
-                    .extend(manifest.notes.iter().map(|it| format!("in backup {id}, {it}")));
+                sources.saved_notes.extend(notes_of(&id, &manifest.notes));
             }
             if is_used && sources.id.is_empty() {
                 sources.id = id;
@@ -65,9 +67,97 @@ impl Sources {
         Ok(sources)
     }
 
+    /// Settles on the backups that the options allow, and that an interrupted restore has used.
+    pub(super) async fn settle(
+        &mut self,
+        repository: &Repository,
+        existing: &BTreeMap<String, Existing>,
+        options: &RestoreOptions,
+    ) -> Result<()> {
+        if options.backup.is_some() {
+            return Ok(());
+        }
+        if !options.mix_backups {
+            return self.require_one(repository, existing, options).await;
+        }
+        self.follow_marks(repository, existing, options).await?;
+        if self.is_mixed() {
+            self.notes.push(
+                "the streams come from different backups, so consumers may skip records, and \
+                 transactions may be torn"
+                    .to_owned(),
+            );
+        }
+        Ok(())
+    }
+
+    fn is_mixed(&self) -> bool {
+        BTreeSet::from_iter(self.streams.values().map(|(_, id)| id)).len() > 1
+    }
+
+    /// Refuses streams whose newest copies lie in several backups, because an older backup would
+    /// lack records and a mix is no cut. An interrupted restore continues from its backup, even if
+    /// a newer one exists by now.
+    async fn require_one(
+        &mut self,
+        repository: &Repository,
+        existing: &BTreeMap<String, Existing>,
+        options: &RestoreOptions,
+    ) -> Result<()> {
+        let mark_of = |name: &str| existing.get(options.name_of(name))?.mark;
+        let fits_mark = |stream: &SavedStream| {
+            mark_of(&stream.name).map(|mark| mark.is_of(stream, options.name_of(&stream.name)))
+        };
+        if !self.is_mixed() && self.streams.values().all(|(copy, _)| fits_mark(copy) != Some(false))
+        {
+            return Ok(());
+        }
+        let is_resumed = self.streams.keys().any(|name| mark_of(name).is_some());
+        let mut newest_whole = None;
+        for id in repository.find(None).await? {
+            let manifest = repository.manifest(&id).await?;
+            let is_whole = manifest.chosen.is_empty() && manifest.is_complete();
+            let copies: BTreeMap<_, _> =
+                manifest.streams.iter().map(|stream| (&stream.name, stream)).collect();
+            let continues = |name: &String| match copies.get(name) {
+                Some(copy) => fits_mark(copy) != Some(false),
+                // The stream may be newer than the interrupted restore's backup.
+                None => is_whole && options.streams.is_empty() && mark_of(name).is_none(),
+            };
+            if is_resumed && self.streams.keys().all(continues) {
+                self.continue_from(manifest, options);
+                return Ok(());
+            }
+            newest_whole = newest_whole.or(is_whole.then_some(id));
+        }
+        if !self.is_mixed() {
+            // The plan names the stream whose backup is gone.
+            return Ok(());
+        }
+        let whole = newest_whole.map(|id| format!(" (the newest whole backup is {id})"));
+        Err(Refused(format!(
+            "the newest copies of the streams are in different backups; choose one with \
+             --backup{}, or take them all with --mix-backups, after which consumers may skip \
+             records",
+            whole.unwrap_or_default()
+        )))
+    }
+
+    fn continue_from(&mut self, manifest: Manifest, options: &RestoreOptions) {
+        let Manifest { id, streams, notes, .. } = manifest;
+        let newest = std::mem::take(&mut self.streams);
+        self.notes.push(format!(
+            "the restore continues from backup {id}; delete its streams to restore a newer one"
+        ));
+        self.saved_notes = notes_of(&id, &notes).filter(|_| options.streams.is_empty()).collect();
+        let wanted = streams.into_iter().filter(|stream| newest.contains_key(&stream.name));
+        self.streams = wanted.map(|stream| (stream.name.clone(), (stream, id.clone()))).collect();
+        self.id = id;
+    }
+
     /// Takes a stream whose restore was interrupted from the same backup again, even if a newer one
     /// exists by now.
-    pub(super) async fn follow_marks(
+    async fn follow_marks(
         &mut self,
         repository: &Repository,
         existing: &BTreeMap<String, Existing>,
@@ -80,7 +170,7 @@ impl Sources {
         let saved = self.streams.values().map(|it| &it.0);
         let outdated = saved.filter(|it| mark_of(&it.name).is_some() && !is_marked(it));
         let mut outdated: BTreeSet<_> = outdated.map(|it| it.name.clone()).collect();
-        if outdated.is_empty() || options.backup.is_some() {
+        if outdated.is_empty() {
             return Ok(());
         }
         for id in repository.find(None).await? {
@@ -117,4 +207,8 @@ impl Sources {
         }
         Ok(())
     }
+}
+
+fn notes_of(id: &str, notes: &[String]) -> impl Iterator<Item = String> {
+    notes.iter().map(move |note| format!("in backup {id}, {note}"))
 }

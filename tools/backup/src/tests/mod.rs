@@ -272,6 +272,21 @@ async fn restore_continues_after_its_own_batches_only() {
 }
 
 #[tokio::test]
+async fn restore_fails_if_its_records_were_deleted_meanwhile() {
+    let it = Fixture::new();
+    it.append("s", 5).await;
+    let id = it.archive.create(&it.site, &[]).await.unwrap().id;
+    let saved = &it.archive.repository.manifest(&id).await.unwrap().streams[0].partitions[0];
+    let copy = it.restore("s").await.unwrap();
+    copy.trim(Offset(2)).await.unwrap();
+    let log = Log::Local(LocalLog::open(&it.engine, copy).await.unwrap());
+
+    let error = restore_log(&it.archive.repository, saved, &log).await.unwrap_err();
+
+    assert!(crate::error::describe(&error).contains("have been deleted"), "{error:?}");
+}
+
+#[tokio::test]
 async fn settings_state_and_jobs_are_restored() {
     let it = Fixture::new();
     let empty = it.open("empty").await;

@@ -18,7 +18,7 @@ async fn append_times(log: &Partition) -> Vec<WallTime> {
 }
 
 #[tokio::test]
-async fn each_stream_comes_from_its_newest_backup_unless_it_was_deleted() {
+async fn mixed_restore_takes_the_newest_copy_of_each_stream_unless_it_was_deleted() {
     let it = Fixture::new();
     it.append("deleted", 1).await;
     it.save().await;
@@ -30,12 +30,50 @@ async fn each_stream_comes_from_its_newest_backup_unless_it_was_deleted() {
     let hourly = it.archive.create(&it.site, &["orders".into()]).await.unwrap().id;
     let new = Fixture::new();
 
-    let summary = it.archive.restore(&new.site, &RestoreOptions::default()).await.unwrap();
+    let options = RestoreOptions { mix_backups: true, ..RestoreOptions::default() };
+    let summary = it.archive.restore(&new.site, &options).await.unwrap();
 
     assert_eq!(summary.sources, [("logs".into(), weekly), ("orders".into(), hourly)].into());
     assert!(summary.notes[0].contains("deleted"), "{:?}", summary.notes);
+    assert!(summary.notes[1].contains("may skip records"), "{:?}", summary.notes);
     assert_eq!(new.open("orders").await.watermarks().committed, Offset(10));
     assert_eq!(new.engine.partitions().len(), 2);
+}
+
+#[tokio::test]
+async fn streams_come_from_one_backup_or_the_restore_is_refused() {
+    let it = Fixture::new();
+    it.append("orders", 1).await;
+    it.append("logs", 1).await;
+    let weekly = it.archive.create(&it.site, &[]).await.unwrap().id;
+    it.append("orders", 9).await;
+    it.archive.create(&it.site, &["orders".into()]).await.unwrap();
+    let new = Fixture::new();
+    let mut options = RestoreOptions::default();
+
+    let refusal = it.archive.restore(&new.site, &options).await.unwrap_err().to_string();
+    assert!(refusal.contains(&weekly) && refusal.contains("--mix-backups"), "{refusal}");
+
+    options.backup = Some(weekly);
+    it.archive.restore(&new.site, &options).await.unwrap();
+    assert_eq!(new.open("orders").await.watermarks().committed, Offset(1));
+}
+
+#[tokio::test]
+async fn interrupted_restore_takes_no_stream_from_a_later_backup() {
+    let it = Fixture::new();
+    it.append("a", 40).await;
+    let first = it.archive.create(&it.site, &[]).await.unwrap().id;
+    let new = Fixture::new();
+    let options = RestoreOptions::default();
+    it.begin(&mut it.archive.restore(&new.site, &options)).await;
+    it.append("a", 1).await;
+    it.append("b", 1).await;
+    it.save().await;
+
+    let summary = it.archive.restore(&new.site, &options).await.unwrap();
+
+    assert_eq!(summary.sources, [("a".into(), first)].into());
 }
 
 #[tokio::test]
