@@ -17,7 +17,7 @@ pub use crate::handles::PartitionCounts;
 #[doc(inline)]
 pub use crate::handles::{
     CloseReport, EngineMetrics, OpenReport, PackMetrics, PartitionOpened, PartitionStatus,
-    ShardMetrics,
+    ProducerStatus, ShardMetrics,
 };
 #[doc(inline)]
 pub use crate::partition::ReplicaFault;

@@ -16,6 +16,7 @@ mod grant;
 mod lead;
 mod lifecycle;
 mod log;
+mod producers;
 mod read;
 mod repair;
 mod schedule;

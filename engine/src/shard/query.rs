@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use futures_util::future::{Either, select};
 use palisade_engine_format::id::{Epoch, Offset};
-use palisade_engine_format::{WallTime, Watermarks};
+use palisade_engine_format::{ProducerEntry, WallTime, Watermarks};
 use palisade_engine_io::disk::DiskSpace;
 use palisade_engine_protocol::TransactionTerms;
 use palisade_engine_store::{MapSource, PartitionSettings, ReadError};
@@ -32,6 +32,7 @@ pub(crate) enum Query {
     Settings(Reply<PartitionSettings, ReadError>),
     Compaction(Reply<CompactionStatus, ReadError>),
     UsableSpace(Reply<(Arc<Path>, DiskSpace), ReadError>),
+    ProducerEntries(Reply<Vec<ProducerEntry>, ReadError>),
     Ticket(Epoch, Reply<(Epoch, u32), AppendError>),
     TakesData(TransactionTerms, u64, Reply<bool, AppendError>),
     DueAbortList(Reply<Option<DueList>, AppendError>),
@@ -72,6 +73,7 @@ impl Shard {
             Query::UsableSpace(reply) => {
                 self.answer(reply, async move { log.stored.usable_space().await })
             }
+            Query::ProducerEntries(reply) => drop(reply.send(Ok(log.producer_entries()))),
             Query::Ticket(named, reply) => {
                 self.answer(reply, async move { Participant(log).ticket(named).await });
             }

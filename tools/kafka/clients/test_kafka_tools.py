@@ -101,10 +101,26 @@ def test_transactions(broker: Cluster, topic: str) -> None:
     described = run(broker, f"{tool} describe --transactional-id {topic}")
     assert re.search(rf"{listed[1]} 0 Ongoing 600000 \d+ \d+ {topic}-1$", described)
     producers = run(broker, f"{tool} describe-producers {partition}")
-    assert re.search(rf"{listed[1]} 0 -1 -1 \d+ 0$", producers)
+    assert re.search(rf"{listed[1]} 0 -1 1 \d+ 0$", producers)
     # With this limit, the tool asks the coordinator about every open transaction.
     hanging = run(broker, f"{tool} find-hanging {partition} --max-transaction-timeout 0")
     assert hanging.endswith("Duration(min)")
 
     run(broker, f"{tool} forceTerminateTransaction --transactionalId {topic}")
-    assert listed[1] not in run(broker, f"{tool} describe-producers {partition}")
+    producers = run(broker, f"{tool} describe-producers {partition}")
+    assert re.search(rf"{listed[1]} 0 -1 1 \d+ None$", producers)
+
+
+def test_every_replica_describes_its_producers(cluster: Cluster) -> None:
+    tool, partition = "TransactionsCommand", "--topic t --partition 0"
+    confluent.create_topic(cluster.bootstrap, "t", replication_factor=3)
+    producer = confluent.open_transactional(
+        cluster.bootstrap, "t", {"transaction.timeout.ms": 600_000}
+    )
+    confluent.begin(producer, "t", numbered(range(2), [0]))
+
+    def has_open_transaction(broker_id: int) -> bool:
+        producers = run(cluster, f"{tool} describe-producers {partition} --broker-id {broker_id}")
+        return re.search(r" 0 -1 1 \d+ 0$", producers) is not None
+
+    wait_until("each replica has it", lambda: all(map(has_open_transaction, [1, 2, 3])), 120)

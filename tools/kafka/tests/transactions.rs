@@ -358,3 +358,26 @@ fn open_transaction_is_listed_and_described() {
     assert_eq!(idle.active_producers, []);
     assert_eq!((active.producer_id.0, active.current_txn_start_offset), (session.id, 0));
 }
+
+#[test]
+fn producer_is_still_described_after_its_transaction() {
+    let (_broker, mut client) = start_broker();
+    let session = Session::start(&mut client, BEFORE_KIP_890);
+    session.write(&mut client, 0, 0, 1);
+    session.write(&mut client, 0, 1, 2);
+    let asked = TopicRequest::default().with_name(topic()).with_partition_indexes(vec![0]);
+    let request = m::DescribeProducersRequest::default().with_topics(vec![asked]);
+    let describe = |client: &mut Client| {
+        client.call_in(0, &request).topics.remove(0).partitions.remove(0).active_producers
+    };
+
+    // A new producer with the id aborts the transaction.
+    init(&mut client, 60_000, None).unwrap();
+
+    client.wait_until(|client| {
+        describe(client).iter().all(|producer| producer.current_txn_start_offset == -1)
+    });
+    let [idle] = &describe(&mut client)[..] else { panic!("one producer has written") };
+    assert_eq!((idle.producer_id.0, idle.last_sequence), (session.id, 1));
+    assert!(idle.last_timestamp > 0);
+}

@@ -1,15 +1,19 @@
-//! DescribeProducers: the producers whose transactions hold back a partition's readers. Tools look
-//! for hanging transactions with it, so other producers are left out.
+//! DescribeProducers: every producer that a replica remembers, with its open transaction. As in
+//! Kafka, followers answer too, because tools ask one broker about all of its replicas.
 
-use palisade_engine::Isolation;
+use std::collections::BTreeMap;
+
+use palisade_engine::PartitionId;
+use palisade_engine::id::{PartitionIndex, StreamId};
+use palisade_engine::status::ProducerStatus;
 use palisade_engine::transactions::Session;
 use palisade_sidecar::StreamRoute;
 use palisade_sidecar::security::Action;
 
 use crate::api::{Call, Handler};
-use crate::cluster::{leader_epoch, topic};
+use crate::cluster::{partition_of, topic};
 use crate::lists::{distinct, each};
-use crate::stored::{batch_at, read_failed};
+use crate::stored::read_failed;
 use crate::transactions::producer_of;
 use crate::wire::{ErrorCode, Failure, api, messages};
 
@@ -86,27 +90,44 @@ fn result(index: i32, found: Result<Vec<ActiveProducer>, ErrorCode>) -> Producer
     }
 }
 
-/// The epoch and the time are those of the transaction's first batch that the log still has.
 async fn producers(
     call: &Call<'_>,
     topic: Option<&StreamRoute>,
     index: i32,
 ) -> Result<Vec<ActiveProducer>, ErrorCode> {
-    let (partition, _, bounds) =
-        call.cluster.confirmed(topic, index, leader_epoch::UNKNOWN).await?;
-    let partition = partition.with_isolation(Isolation::Raw);
-    let mut producers = Vec::new();
-    for open in partition.open_transactions().await.map_err(read_failed)? {
-        let is_readable =
-            (bounds.watermarks.log_start..bounds.watermarks.committed).contains(&open.first_offset);
-        let first = if is_readable { batch_at(&partition, open.first_offset).await? } else { None };
-        producers.push(ActiveProducer {
-            producer_id: producer_of(Session::new(open.id.producer, 0)).0,
-            producer_epoch: first.as_ref().map_or(-1, |it| it.producer().epoch.cast_signed()),
-            last_timestamp: first.map_or(-1, |it| (it.append_time().0 / 1000).cast_signed()),
-            current_txn_start_offset: open.first_offset.0.cast_signed(),
-            ..Default::default()
-        });
+    let (topic, index) = partition_of(topic, index)?;
+    let id = PartitionId { stream: StreamId(topic.id), index: PartitionIndex(index) };
+    // A replica that has moved away leaves a log behind, which follows no owner.
+    let is_member = topic.partitions[index as usize].replicas.contains(&call.cluster.id);
+    let partition = call.cluster.engine.partition(&id);
+    let partition = partition.filter(|partition| is_member || partition.epoch().is_some());
+    let partition = partition.ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
+    let open = partition.open_transactions().await.map_err(read_failed)?;
+    let remembered = partition.producers().await.map_err(read_failed)?;
+    let mut producers: BTreeMap<_, _> =
+        remembered.iter().map(|status| (status.producer.id, describe(status))).collect();
+    // The oldest transaction comes first, and is the one that holds readers back.
+    for transaction in open.iter().rev() {
+        let id = transaction.id.producer;
+        let producer = producers.entry(id).or_insert_with(|| unknown(id));
+        producer.current_txn_start_offset = transaction.first_offset.0.cast_signed();
     }
-    Ok(producers)
+    // A native producer may have an id that Kafka cannot express.
+    Ok(producers.into_values().filter(|producer| producer.producer_id >= 0).collect())
+}
+
+fn describe(status: &ProducerStatus) -> ActiveProducer {
+    let ProducerStatus { producer, records, append_time, .. } = *status;
+    let sequence_last = producer.sequence.wrapping_add(records.saturating_sub(1).into());
+    ActiveProducer {
+        producer_epoch: producer.epoch.cast_signed(),
+        last_sequence: i32::try_from(sequence_last % (1 << 31)).expect("it has 31 bits"),
+        last_timestamp: (append_time.0 / 1000).cast_signed(),
+        ..unknown(producer.id)
+    }
+}
+
+fn unknown(id: u64) -> ActiveProducer {
+    let producer_id = producer_of(Session::new(id, 0)).0;
+    ActiveProducer { producer_id, producer_epoch: -1, ..Default::default() }
 }
