@@ -93,6 +93,7 @@ pub(crate) async fn restore_metadata(cluster: &Cluster) -> anyhow::Result<()> {
     for code in ["retention_paused", "streams_unclaimed"] {
         until(async || has_finding(cluster, code).await).await?;
     }
+    check_not_replaced(cluster, stream(LATE, 1)).await?;
     adopt(cluster, LATE).await?;
     for stream in [LIMITED, MOVED, LATE] {
         check_records(cluster, stream, RECORDS).await;
@@ -161,6 +162,20 @@ async fn move_away(cluster: &Cluster, stream: &str) -> anyhow::Result<()> {
             bail!("{} still has the records of {entries:?}", old[0]);
         }
         Ok(())
+    })
+    .await
+}
+
+/// A new stream must not take the name of one that only the nodes know.
+async fn check_not_replaced(cluster: &Cluster, stream: CreateStreamRequest) -> anyhow::Result<()> {
+    let request = ChangeRequest::new(AdminChange::CreateStream(stream));
+    until(async || match cluster.admin().change(&request, ADMIN_DEADLINE).await? {
+        AdminAnswer::Admitted { .. } => {
+            cluster.fail(Check::Safety, "a new stream has replaced an unclaimed one".to_owned());
+            Ok(())
+        }
+        AdminAnswer::Refused { message, .. } if message.contains("stream adopt") => Ok(()),
+        answer => bail!("the refusal does not name the remedy: {answer:?}"),
     })
     .await
 }

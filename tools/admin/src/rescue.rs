@@ -10,7 +10,9 @@ use palisade_sidecar::admin::{
     AdminAnswer, AdminClient, Adoption, NodeEntry, SafeguardChange, SafeguardRequest,
 };
 use palisade_sidecar::types::{Duty, GROUPS_SUFFIX, OperationId};
-use palisade_sidecar_metadata::state::{NodeId, PartitionId};
+use palisade_sidecar_metadata::state::{
+    NodeId, PartitionId, StreamRole, TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM,
+};
 use uuid::Uuid;
 
 use crate::{classify, print_answer};
@@ -36,55 +38,84 @@ pub(crate) async fn adopt(args: &StreamAdoptArgs, json: bool) -> anyhow::Result<
         |id: PartitionId| known.get(&id.stream).is_some_and(|count| (id.index as usize) < *count);
     let nodes = client.nodes(admin.deadline).await.map_err(classify)?;
     // A node that is left out may have the only replica of the last partitions.
-    let nodes = nodes.iter().filter(|it| it.duty != Duty::Retired);
+    let nodes = nodes.iter().filter(|node| !is_given_up(node));
     let reports = try_join_all(nodes.map(|node| replicas_of(node, admin))).await.context(
-        "every node must report its replicas; start this one, or remove it from the cluster",
+        "every node must report its replicas; start this one, or give it up with `palisade node \
+         drain NAME --replicas`",
     )?;
     let unknown: Vec<_> = reports.into_iter().flatten().filter(|it| !is_known(it.id)).collect();
+    let groups_name = format!("{}{GROUPS_SUFFIX}", args.name);
+    let mut groups = adoptions(&unknown, &groups_name);
     let mut candidates = adoptions(&unknown, &args.name);
-    candidates.retain(|it| args.id.is_none_or(|id| id == it.uuid));
-    let adoption = match &candidates[..] {
-        [only] => only.clone(),
-        [] => {
-            return Err(
-                Refusal(format!("no node has an unknown partition of {:?}", args.name)).into()
-            );
-        }
-        several => {
-            let ids = Vec::from_iter(several.iter().map(|it| it.uuid.to_string())).join(", ");
-            return Err(Refusal(format!("choose one of these streams with --id: {ids}")).into());
-        }
-    };
-    let is_new = !known.contains_key(&adoption.uuid);
-    let is_restoring = adoption.is_restoring;
+    if candidates.is_empty() {
+        candidates = std::mem::take(&mut groups);
+    }
+    let adoption = choose(candidates, args)?;
+    let warnings = warnings_of(&adoption, known.get(&adoption.uuid).copied());
     let operation_id = args.change.operation_id.map(OperationId);
     let answer =
         propose(SafeguardChange::Adopt(adoption), operation_id, args.change.dry_run, admin).await?;
     let outcome = print_answer(&answer, json)?;
-    if outcome != Outcome::Done || args.change.dry_run || !is_new {
+    if outcome != Outcome::Done {
         return Ok(outcome);
     }
-    eprintln!(
-        "warning: the settings of {} were lost with the metadata. It has the default replicas \
-         and policy, no retention and no compaction; change them with `palisade stream set`",
-        args.name
-    );
-    if is_restoring {
-        eprintln!(
-            "warning: its restore from a backup had not ended, so it stays closed; delete it, and \
-             restore it again"
-        );
+    for warning in warnings {
+        eprintln!("warning: {warning}");
     }
-    let groups = format!("{}{GROUPS_SUFFIX}", args.name);
-    if let [only] = &adoptions(&unknown, &groups)[..] {
-        let answer =
-            propose(SafeguardChange::Adopt(only.clone()), None, args.change.dry_run, admin).await?;
-        if !matches!(answer, AdminAnswer::Admitted { .. }) {
-            eprintln!("palisade: its consumer groups were not adopted; try that with {groups}");
-            return Ok(Outcome::Failed);
+    let has_groups = match &groups[..] {
+        [only] if !args.change.dry_run => {
+            let answer = propose(SafeguardChange::Adopt(only.clone()), None, false, admin).await?;
+            matches!(answer, AdminAnswer::Admitted { .. })
         }
+        _ => groups.is_empty() || args.change.dry_run,
+    };
+    if !has_groups {
+        eprintln!("palisade: its consumer groups were not adopted; try that with {groups_name}");
+        return Ok(Outcome::Failed);
     }
     Ok(outcome)
+}
+
+/// Returns whether an operator has accepted the loss of everything on the node.
+pub(crate) fn is_given_up(node: &NodeEntry) -> bool {
+    node.duty == Duty::Retired || (node.gone && node.duty == Duty::Emptying)
+}
+
+fn choose(mut candidates: Vec<Adoption>, args: &StreamAdoptArgs) -> Result<Adoption, Refusal> {
+    candidates.retain(|adoption| args.id.is_none_or(|id| id == adoption.uuid));
+    if candidates.len() > 1 {
+        let ids = Vec::from_iter(candidates.iter().map(|adoption| adoption.uuid.to_string()));
+        return Err(Refusal(format!("choose one of these streams with --id: {}", ids.join(", "))));
+    }
+    let missing = || Refusal(format!("no node has an unknown partition of {:?}", args.name));
+    candidates.pop().ok_or_else(missing)
+}
+
+/// Says what an adoption cannot bring back. The metadata has `known` partitions of the stream.
+fn warnings_of(adoption: &Adoption, known: Option<usize>) -> Vec<String> {
+    let name = &adoption.name;
+    let mut warnings = Vec::new();
+    let found: BTreeSet<_> = adoption.replicas.iter().flat_map(|(_, indexes)| indexes).collect();
+    let end = match name.as_str() {
+        TRANSACTIONS_STREAM => TRANSACTION_PARTITIONS,
+        _ => found.last().map_or(0, |last| **last),
+    };
+    let gaps = (0..end).skip(known.unwrap_or(0)).filter(|index| !found.contains(index)).count();
+    if gaps > 0 {
+        warnings.push(format!("no node has {gaps} of the partitions of {name}; they start empty"));
+    }
+    if known.is_none() && StreamRole::of(adoption.uuid.as_u128()) != StreamRole::Groups {
+        warnings.push(format!(
+            "the settings of {name} were lost with the metadata. It has the default replicas and \
+             policy, no retention and no compaction; change them with `palisade stream set`"
+        ));
+    }
+    if known.is_none() && adoption.is_restoring {
+        let advice = "delete it, and restore it again";
+        warnings
+            .push(format!("its restore from a backup had not ended, so it stays closed; {advice}"));
+    }
+    warnings
 }
 
 /// Returns an adoption for each stream of that name.

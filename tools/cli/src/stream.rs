@@ -29,6 +29,9 @@ pub enum StreamCommand {
     /// Delete a stream, with its records and its consumer groups.
     Delete(StreamDeleteArgs),
     /// Take back a stream that the nodes have, but that restored metadata does not know.
+    ///
+    /// The command also takes back added partitions, the stream's consumer groups, and the
+    /// transaction coordinators, whose name is `__transactions`.
     Adopt(StreamAdoptArgs),
 }
 

@@ -88,7 +88,7 @@ impl Log {
         }
     }
 
-    fn create(&mut self, name: &str, partitions: u32) -> Uuid {
+    pub(super) fn create(&mut self, name: &str, partitions: u32) -> Uuid {
         match self.done(Command::CreateStream(create(name, partitions))) {
             Done::StreamCreated { stream } => stream,
             other => panic!("{other:?}"),
@@ -513,6 +513,7 @@ fn new_lineage_skips_the_ids_and_terms_that_lost_voters_may_have_assigned() {
         let found = log.view.node_by_name(name).unwrap().id.0;
         assert!(expected.map_or(found > 1000, |expected| found == expected), "{name}: {found}");
     }
+    log.view.unclaimed = super::Unclaimed::default();
     log.create("t", 1);
     let uuids: std::collections::BTreeSet<_> = log.view.streams().map(|s| s.uuid).collect();
     assert_eq!(uuids.len(), 2);

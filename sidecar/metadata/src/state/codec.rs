@@ -6,8 +6,9 @@
 //! more command and table, for labels, layout 5 does so for queues and consumer groups, and layout
 //! 6 for users. Layout 7 adds only a command (`configuration.rs`), and layout 8 commands and a
 //! table (`replication.rs`), as do layouts 9 (`safeguards.rs`) and 10 (`transactions.rs`).
-//! Layout 11 adds rules (`defaults.rs`), the pause of the users (`paused_users.rs`) and the names of
-//! deleted users (`deleted_users.rs`). `version1.rs` reads layout 1.
+//! Layout 11 adds rules (`defaults.rs`), the pause of the users (`paused_users.rs`), the names of
+//! deleted users (`deleted_users.rs`) and unclaimed storage (`unclaimed.rs`). `version1.rs` reads
+//! layout 1.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -14,6 +14,7 @@ use super::labels::LabelChange;
 use super::queues::Creation;
 use super::replication::SetChange;
 use super::shared_map::SharedMap;
+use super::unclaimed::Inventory;
 use super::view::View;
 use crate::wire::users::UserOffer;
 
@@ -59,6 +60,15 @@ pub enum DirectoryCommand {
         node: String,
         /// The part.
         offer: UserOffer,
+    },
+    /// Records streams that a node has and the metadata lacks. Layout 11 must be in force.
+    TakeInventory {
+        /// The node.
+        node: NodeId,
+        /// Its incarnation.
+        incarnation: u64,
+        /// A part of its streams.
+        part: Inventory,
     },
 }
 

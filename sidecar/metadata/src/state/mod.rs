@@ -48,6 +48,7 @@ mod shared_map;
 mod spare_streams;
 mod stream;
 mod transactions;
+mod unclaimed;
 #[cfg(test)]
 mod user_tests;
 pub mod version1;
@@ -106,5 +107,6 @@ pub use stream::{
     Reason, ReplicaSet, Stream, StreamKind, StreamSettings,
 };
 pub use transactions::{TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM};
+pub use unclaimed::{HeldStream, Inventory, Unclaimed};
 pub use view::{ConfigEntry, GrantView, View};
 pub use work::{Progress, Stage, Work};

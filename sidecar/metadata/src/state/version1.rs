@@ -300,6 +300,7 @@ impl From<View> for view::View {
             versions: None,
             paused_users: None,
             deleted_users: Default::default(),
+            unclaimed: super::Unclaimed::default(),
             derived: view::Derived::default(),
             spare_streams: super::spare_streams::SpareStreams::default(),
         }

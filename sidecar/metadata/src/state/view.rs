@@ -31,6 +31,7 @@ use super::shared_map::SharedMap;
 use super::spare_streams::SpareStreams;
 use super::stream::{Descriptor, LogPoint, Partition, Policy, ReplicaSet, Stream, StreamSettings};
 use super::transactions::NodeVersions;
+use super::unclaimed::Unclaimed;
 use crate::security::Users;
 
 /// One value of the cluster's configuration.
@@ -91,9 +92,12 @@ pub struct View {
     /// Stored in layout 11. `None` unless a recovery has paused the users.
     #[serde(skip)]
     pub(super) paused_users: Option<super::PausedUsers>,
-    /// Stored last, in layout 11.
+    /// Stored in layout 11.
     #[serde(skip)]
     pub(super) deleted_users: DeletedUsers,
+    /// Stored last, in layout 11.
+    #[serde(skip)]
+    pub(super) unclaimed: Unclaimed,
     #[serde(skip)]
     pub(super) derived: Derived,
     #[serde(skip)]
@@ -169,8 +173,8 @@ impl View {
                         let earlier = (self, tables, declarations, safeguards, versions);
                         match layout {
                             DEFAULTS_LAYOUT => {
-                                let all = (earlier, &self.paused_users, &self.deleted_users);
-                                codec::encode_as(layout, &all)
+                                let users = (&self.paused_users, &self.deleted_users);
+                                codec::encode_as(layout, &(earlier, users, &self.unclaimed))
                             }
                             _ => codec::encode_as(layout, &earlier),
                         }
@@ -229,9 +233,11 @@ impl View {
     pub fn decode(bytes: &[u8]) -> Result<View, DecodeError> {
         let mut view: View = match bytes.split_first() {
             Some((&layout @ (TRANSACTIONS_LAYOUT | DEFAULTS_LAYOUT), rest)) => {
-                let (earlier, paused_users, deleted_users) = match layout {
+                let (earlier, (paused_users, deleted_users), unclaimed) = match layout {
                     DEFAULTS_LAYOUT => codec::take(rest)?,
-                    _ => (codec::take(rest)?, None, DeletedUsers::default()),
+                    _ => {
+                        (codec::take(rest)?, (None, DeletedUsers::default()), Unclaimed::default())
+                    }
                 };
                 let (view, tables, declarations, safeguards, versions) = earlier;
                 let (directories, labels, queues, users) = tables;
@@ -245,6 +251,7 @@ impl View {
                     versions: Some(versions),
                     paused_users,
                     deleted_users,
+                    unclaimed,
                     log_layout: (layout > TRANSACTIONS_LAYOUT).then_some(layout),
                     ..view
                 }
@@ -466,6 +473,12 @@ impl View {
     #[must_use]
     pub fn tombstone(&self, uuid: Uuid) -> Option<u64> {
         self.deleted.get(&uuid).copied()
+    }
+
+    /// Returns what the nodes have, or may have, beyond this metadata after a recovery.
+    #[must_use]
+    pub fn unclaimed(&self) -> &Unclaimed {
+        &self.unclaimed
     }
 
     /// Returns the settings that were set explicitly.

@@ -11,7 +11,7 @@ use super::session::{
 };
 use super::version::Versioned;
 use crate::state::CompactionConfig;
-use crate::state::{DirectoryHistory, Stamp, StorageId};
+use crate::state::{DirectoryHistory, Inventory, Stamp, StorageId};
 
 /// Any message from a node on the control connection.
 pub type NodeMessage = Versioned<FromNode, DirectoryRequest>;
@@ -31,6 +31,8 @@ pub enum DirectoryRequest {
     RegisterOnHost(Registration, DirectoryHistory, String),
     /// Like `RegisterOnHost`, with the node's newest wire version. Only for voters of version 16.
     RegisterWithVersion(Registration, DirectoryHistory, String, u8),
+    /// The directory's streams, at the start of a session. Only for recovered voters of version 18.
+    Inventory(Inventory),
 }
 
 /// A voter's response to a [`DirectoryRequest`].

@@ -7,6 +7,7 @@ pub(crate) mod deleted_streams;
 pub(crate) mod deletions;
 pub(crate) mod failed_replicas;
 mod inbox;
+pub(crate) mod inventory;
 pub(crate) mod learners;
 pub(crate) mod promises;
 pub(crate) mod reopener;

@@ -183,7 +183,8 @@ pub(super) fn check_unclaimed(context: &NodeContext, streams: &BTreeSet<u128>) -
         Vec::from_iter(names.iter().copied().take(NAMES_MAX)).join(", "),
         names.len()
     );
-    let advice = "`palisade stream adopt NAME` brings one back, and you can then delete it";
+    let advice = "`palisade stream adopt NAME` brings one back with its consumer groups; until \
+                  then, nothing new can take its place";
     Some(Finding::new("streams_unclaimed", what, advice))
 }
 

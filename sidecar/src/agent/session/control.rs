@@ -10,7 +10,7 @@ use futures_util::FutureExt;
 use palisade_engine::Engine;
 use palisade_engine::io::clock::ClockReading;
 use palisade_sidecar_metadata::net::backoff::Backoff;
-use palisade_sidecar_metadata::state::Stamp;
+use palisade_sidecar_metadata::state::{Inventory, Stamp};
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::wire::WireError;
 use palisade_sidecar_metadata::wire::directory::{
@@ -32,8 +32,8 @@ use super::voter_choice::VoterChoice;
 use crate::agent::assignments::promises::by_shard;
 use crate::agent::assignments::state::Assignments;
 use crate::agent::assignments::{
-    apply_loop, deleted_streams, failed_replicas, learners, promises, reports, stray_replicas,
-    watchdog,
+    apply_loop, deleted_streams, failed_replicas, inventory, learners, promises, reports,
+    stray_replicas, watchdog,
 };
 use crate::agent::config::NodeError;
 use crate::agent::context::NodeContext;
@@ -248,7 +248,9 @@ async fn serve(
     let (outbox, outgoing) = mpsc::channel(REPORTS_MAX);
     let mut writer_task = JoinSet::new();
     let stamps = session.supports_stamps.then(|| control.context.directory().history().stamps());
-    let writer_abort = writer_task.spawn(write_messages(writer, outgoing, stamps).boxed());
+    let inventory = if session.takes_inventory { inventory::parts(&engine) } else { Vec::new() };
+    let writer_abort =
+        writer_task.spawn(write_messages(writer, inventory, outgoing, stamps).boxed());
     // Receiving is not cancel safe, so it has its own task. Only this task outlives the session.
     let mut reader_task = JoinSet::new();
     reader_task.spawn(read_messages(reader, control.assignments.clone(), sender).boxed());
@@ -444,13 +446,21 @@ async fn read_messages<R: AsyncRead + Unpin>(
     }
 }
 
-/// Sends reports in order, and each new directory stamp if the voter supports stamps. When the
-/// connection breaks, senders find `outgoing` closed.
+/// Sends the inventory, then reports in order, and each new directory stamp if the voter supports
+/// stamps. When the connection breaks, senders find `outgoing` closed.
 async fn write_messages<W: AsyncWrite + Unpin>(
     mut writer: W,
+    inventory: Vec<Inventory>,
     mut outgoing: mpsc::Receiver<FromNode>,
     mut stamps: Option<watch::Receiver<Stamp>>,
 ) {
+    for part in inventory {
+        let message = NodeMessage::V10(DirectoryRequest::Inventory(part));
+        if let Err(error) = message.send(&mut writer).await {
+            tracing::debug!(%error, "the inventory could not be sent to the voter");
+            return;
+        }
+    }
     loop {
         let next_stamp = async {
             let stamps = stamps.as_mut()?;

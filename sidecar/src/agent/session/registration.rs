@@ -13,7 +13,9 @@ use palisade_sidecar_metadata::wire::session::{
     FromNode, FromVoter, Registered, Registration, RegistrationRefusal,
 };
 use palisade_sidecar_metadata::wire::version::Versioned::{V9, V10};
-use palisade_sidecar_metadata::wire::version::{NEWEST_VERSION, VERSION_15, VERSION_16};
+use palisade_sidecar_metadata::wire::version::{
+    NEWEST_VERSION, VERSION_15, VERSION_16, VERSION_18,
+};
 
 use super::connect;
 use super::connect::ConnectError;
@@ -47,6 +49,8 @@ pub(crate) struct Session {
     pub(crate) data_address: String,
     /// Whether the voter supports directory stamps.
     pub(crate) supports_stamps: bool,
+    /// Whether the voter's metadata has been recovered, and takes a list of the node's streams.
+    pub(crate) takes_inventory: bool,
 }
 
 pub(crate) fn control_hello(identity: &NodeIdentity) -> Hello {
@@ -120,7 +124,9 @@ pub(crate) async fn register(
     if let Some(at) = lease_at {
         use_lease(context, session, sent, at, lease);
     }
-    Ok(Ok(Session { stream, generation, lineage, data_address, supports_stamps }))
+    // A new cluster has lineage 1.
+    let takes_inventory = lineage > 1 && welcome.version >= VERSION_18;
+    Ok(Ok(Session { stream, generation, lineage, data_address, supports_stamps, takes_inventory }))
 }
 
 fn registration(context: &NodeContext, identity: &NodeIdentity) -> Registration {

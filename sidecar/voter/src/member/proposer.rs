@@ -10,7 +10,7 @@ use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::state::{
     AnyProposal, Command, Configuration, Creation, DEFAULTS_LAYOUT, DirectoryCommand, OperationId,
     Outcome, Proposal, QUEUES_LAYOUT, Refusal, SafeguardChange, SafeguardCommand, UserCommand,
-    encode,
+    View, encode,
 };
 use palisade_sidecar_metadata::status::{Answer, VoterChange, VoterRequest};
 use tokio::task::JoinSet;
@@ -84,7 +84,8 @@ impl LeaderRequest {
                 }),
                 Answer::Refused { reason: Refusal::VoterUnreachable { .. }, .. },
             ) => true,
-            (LeaderRequest::Voters(_), Answer::Refused { .. }) => false,
+            (LeaderRequest::Voters(_), Answer::Refused { .. })
+            | (_, Answer::Refused { reason: Refusal::CannotKnow { .. }, .. }) => false,
             (_, Answer::Refused { retry_after, .. }) => retry_after.is_zero(),
             _ => true,
         }
@@ -200,11 +201,20 @@ impl VoterContext {
             let mut contacts = self.contacts.changed();
             let mut metrics = self.node.metrics();
             let mut may_be_in_log = false;
+            let mut may_wait_for_nodes = !matches!(asked, LeaderRequest::Voters(_));
             loop {
                 let route = self.route();
                 let refusal = match &route {
                     Route::Here | Route::To { .. } => {
                         match self.submit_once(&route, &asked, until).await {
+                            Attempt::Answered(Answer::Refused {
+                                reason: Refusal::CannotKnow { .. },
+                                ..
+                            }) if may_wait_for_nodes => {
+                                may_wait_for_nodes = false;
+                                self.wait_for_inventories(until).await;
+                                continue;
+                            }
                             Attempt::Answered(answer)
                                 if may_be_in_log && !asked.is_conclusive(&answer) =>
                             {
@@ -278,6 +288,18 @@ impl VoterContext {
             Attempt::Answered(answer) => ProposeAnswer::Answered(answer),
             Attempt::NotLeading => ProposeAnswer::NotLeading,
             Attempt::Lost => ProposeAnswer::Answered(Answer::Unknown { operation_id }),
+        }
+    }
+
+    /// Gives the nodes that are up a moment to report their streams after a recovery. Half of the
+    /// caller's time is left for the next attempt.
+    async fn wait_for_inventories(&self, until: Instant) {
+        let now = Instant::now();
+        let end =
+            now + (until.saturating_duration_since(now) / 2).min(self.config.timings.lease * 2);
+        let expects_any = |view: &View| view.unclaimed().awaited(view).any(|node| !node.gone);
+        while expects_any(&self.node.view()) && Instant::now() < end {
+            sleep(POLL_INTERVAL).await;
         }
     }
 

@@ -8,7 +8,11 @@ use std::sync::atomic::Ordering;
 
 use futures_util::FutureExt;
 use palisade_sidecar_metadata::net::stream::Stream;
-use palisade_sidecar_metadata::state::{Duty, Epoch, LogPoint, Node, NodeId, StorageId, View};
+use palisade_sidecar_metadata::state::{
+    DEFAULTS_LAYOUT, DirectoryCommand, Duty, Epoch, Inventory, LogPoint, Node, NodeId, StorageId,
+    View,
+};
+use palisade_sidecar_metadata::status::Answer;
 use palisade_sidecar_metadata::wire::directory::{
     DirectoryAnswer, DirectoryRequest, NodeMessage, VoterMessage,
 };
@@ -125,6 +129,9 @@ async fn run_session(
             match message? {
                 V9(message) => note(context, run, since, message),
                 V10(DirectoryRequest::Advanced(stamp)) => context.stamps.report(run, stamp),
+                V10(DirectoryRequest::Inventory(part)) => {
+                    take_inventory(context, run, part).await?
+                }
                 V10(_) => return Err(WireError::Unexpected { expected: "a report" }),
             }
         }
@@ -134,6 +141,30 @@ async fn run_session(
         outcome = reports => outcome,
         outcome = push(context, writer, run, since, changes.clone(), requests, lists) => outcome,
         () = superseded(changes) => Ok(()),
+    }
+}
+
+/// Commits what the metadata lacks of a part of a node's streams. A failure ends the session, and
+/// the node reports again in its next one.
+async fn take_inventory(
+    context: &SessionContext,
+    run: Run,
+    part: Inventory,
+) -> Result<(), WireError> {
+    let node = NodeId(run.node);
+    let view = context.role.view();
+    // Only a recovery by an earlier release leaves an earlier layout in force.
+    let news = view.unclaimed().news_in(&view, node, part);
+    let Some(part) = news.filter(|_| view.layout() >= DEFAULTS_LAYOUT) else { return Ok(()) };
+    drop(view);
+    let term = context.confirm().await.or(Err(WireError::Closed))?.term;
+    let command = DirectoryCommand::TakeInventory { node, incarnation: run.incarnation, part };
+    match context.role.propose_directory_in(term, command, context.timings.lease).await {
+        Answer::Admitted { .. } => Ok(()),
+        answer => {
+            tracing::warn!(node = context.name_of(run), ?answer, "cannot record a node's streams");
+            Err(WireError::Closed)
+        }
     }
 }
 
@@ -187,8 +218,6 @@ fn note(context: &SessionContext, run: Run, since: MetadataPoint, message: FromN
         // Metadata from before the registration might not show that the node has rejoined a replica
         // set.
         FromNode::HasCopies(copies) if point_of(&context.role.view()) >= since => {
-            let replicas = copies.iter().copied().map(id_of);
-            context.unknown_streams.note_replicas(NodeId(run.node), replicas, &context.role.view());
             for part in chunk_grants(context.stray_replicas(NodeId(run.node), copies)) {
                 context.send_request(run.node, FromVoter::Remove(part));
             }

@@ -7,15 +7,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use palisade_sidecar_metadata::state::{NodeId, PartitionId, View};
+use palisade_sidecar_metadata::state::{NodeId, View};
 use uuid::Uuid;
 
 /// The unknown streams that each node has reported.
 #[derive(Debug, Default)]
 pub(super) struct UnknownStreams {
     streams: Mutex<BTreeMap<NodeId, BTreeSet<Uuid>>>,
-    /// The partitions that a lost change has added to a known stream.
-    partitions: Mutex<BTreeMap<NodeId, BTreeSet<PartitionId>>>,
 }
 
 impl UnknownStreams {
@@ -42,44 +40,28 @@ impl UnknownStreams {
         deleted.iter().map(Uuid::as_u128).collect()
     }
 
-    /// Records those of a node's replicas that lie beyond the partitions of their streams.
-    pub(super) fn note_replicas(
-        &self,
-        node: NodeId,
-        replicas: impl Iterator<Item = PartitionId>,
-        view: &View,
-    ) {
-        let mut partitions = self.partitions.lock().unwrap_or_else(PoisonError::into_inner);
-        let noted = partitions.entry(node).or_default();
-        noted.retain(|id| is_beyond_stream(*id, view));
-        noted.extend(replicas.filter(|id| is_beyond_stream(*id, view)));
-    }
-
     /// Returns the streams of a node's reports that are still unknown, or have unknown partitions.
     pub(super) fn of(&self, node: NodeId, view: &View) -> Vec<u128> {
-        let is_unknown = |it: &Uuid| view.stream(*it).is_none() && view.tombstone(*it).is_none();
         let mut streams = self.lock().get(&node).cloned().unwrap_or_default();
-        streams.retain(is_unknown);
-        let partitions = self.partitions.lock().unwrap_or_else(PoisonError::into_inner);
-        let noted = partitions.get(&node).into_iter().flatten();
-        streams.extend(noted.filter(|id| is_beyond_stream(**id, view)).map(|id| id.stream));
+        streams.retain(|uuid| view.stream(*uuid).is_none() && view.tombstone(*uuid).is_none());
+        let recorded = view.unclaimed().streams(view).filter(|(holder, _)| *holder == node);
+        streams.extend(recorded.map(|(_, uuid)| uuid));
         streams.iter().map(Uuid::as_u128).collect()
     }
 
-    /// Counts the distinct unknown streams, and forgets the reports of nodes that are gone.
+    /// Counts the distinct streams with unknown partitions, and forgets the reports of nodes that
+    /// are gone.
     pub(super) fn count(&self, view: &View) -> usize {
         let mut known = self.lock();
         known.retain(|node, _| view.node(*node).is_some_and(|node| !node.gone));
-        let streams: BTreeSet<&Uuid> = known.values().flatten().collect();
-        streams.into_iter().filter(|stream| view.stream(**stream).is_none()).count()
+        let mut streams: BTreeSet<Uuid> = known.values().flatten().copied().collect();
+        streams.retain(|uuid| view.stream(*uuid).is_none());
+        streams.extend(view.unclaimed().streams(view).map(|(_, uuid)| uuid));
+        streams.len()
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, BTreeSet<Uuid>>> {
         // Every critical section keeps the map consistent, so a poisoned lock is safe to use.
         self.streams.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-fn is_beyond_stream(id: PartitionId, view: &View) -> bool {
-    view.stream(id.stream).is_some() && view.partition(id).is_none()
 }

@@ -90,6 +90,7 @@ impl View {
             let limit = "partitions".into();
             return Err(Refusal::LimitReached { limit, value: PARTITIONS_MAX });
         }
+        self.unclaimed.check_free(self, &stream.name)?;
         let added = self.first_terms(&CreateStream {
             name: stream.name.clone(),
             kind: stream.kind,

@@ -33,6 +33,13 @@ impl View {
                 Ok(self.note_version(node, incarnation, version))
             }
             DirectoryCommand::OfferUsers { node, offer } => Ok(self.take_user_offer(node, offer)),
+            DirectoryCommand::TakeInventory { node, incarnation, part } => {
+                let run = self.node(*node).filter(|node| node.incarnation == *incarnation);
+                if let Some(storage) = run.map(|node| node.storage) {
+                    self.unclaimed.take(*node, storage, part);
+                }
+                Ok(Done::Nothing)
+            }
             DirectoryCommand::NoteStamps(stamps) => {
                 for &(node, incarnation, stamp) in stamps {
                     let run = self.node(node).filter(|node| node.incarnation == incarnation);

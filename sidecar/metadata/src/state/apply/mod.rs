@@ -123,6 +123,10 @@ impl View {
             };
         }
         let (result, work) = run(self);
+        // A node has yet to report, so the same operation may succeed in a moment.
+        if let Err(refusal @ Refusal::CannotKnow { .. }) = result {
+            return Outcome::Refused(refusal);
+        }
         let outcome = result.map_or_else(Outcome::Refused, Outcome::Done);
         self.operations.push(Operation {
             sequence: self.operations.next_sequence(),

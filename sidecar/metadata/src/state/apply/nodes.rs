@@ -75,6 +75,12 @@ impl View {
             self.derived.note_node(&node);
             self.nodes.insert(id, Arc::new(node));
         }
+        // Lost voters have admitted this node, and may have given it partitions.
+        let is_stranger = known.is_none_or(|known| known.duty == Duty::Waiting);
+        let is_recovered = self.has_defaults() && !self.recoveries.is_empty();
+        if is_stranger && is_recovered && register.known_as.is_some() {
+            self.unclaimed.expect(id);
+        }
         if is_new_incarnation {
             self.begin_incarnation(id);
         }

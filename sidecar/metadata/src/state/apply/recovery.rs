@@ -14,6 +14,7 @@ use super::elections::changed;
 use crate::state::command::Adopted;
 use crate::state::id::{NodeId, PartitionId};
 use crate::state::labels::Labelled;
+use crate::state::node::Duty;
 use crate::state::outcome::Done;
 use crate::state::paused_retention::{PAUSED_RETENTION_LABEL, PausedRetention};
 use crate::state::refusal::Refusal;
@@ -53,6 +54,7 @@ impl View {
     pub fn begin_lineage(&mut self, recovery: Recovery) {
         assert!(recovery.lineage > self.lineage, "lineages only increase");
         assert!(recovery.index > self.index, "indexes only increase");
+        self.await_inventories();
         self.pause_users();
         self.lineage = recovery.lineage;
         self.index = recovery.index;
@@ -71,6 +73,16 @@ impl View {
             let term = &mut next.descriptor.term;
             *term = term.saturating_add(TERMS_SKIPPED);
             self.begin_term(id, next, Reason::MetadataRecovered, None);
+        }
+    }
+
+    /// A lost change may have given any node new partitions.
+    fn await_inventories(&mut self) {
+        self.begin_defaults();
+        for node in self.nodes.values() {
+            if !matches!(node.duty, Duty::Retired | Duty::Waiting) {
+                self.unclaimed.expect(node.id);
+            }
         }
     }
 

@@ -1,6 +1,7 @@
 //! The commands of metadata layout 9, and its rules against changes that would lose records.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use uuid::Uuid;
@@ -11,8 +12,9 @@ use crate::state::replication::majority_of;
 use crate::state::safeguards::{Adoption, SafeguardChange, SafeguardCommand};
 use crate::state::{
     AUTOMATIC_POLICY_LABEL, CreateStream, Done, Epoch, GROUPS_SUFFIX, LabelChange, LabelTarget,
-    Labelled, NodeId, Outcome, PartitionId, Policy, REPLICAS_TARGET_LABEL, RESTORING_LABEL, Reason,
-    Refusal, Stream, StreamKind, StreamRole, StreamSettings, TRANSACTIONS_STREAM, View, codec,
+    Labelled, NodeId, Outcome, Partition, PartitionId, Policy, REPLICAS_TARGET_LABEL,
+    RESTORING_LABEL, Reason, Refusal, Stream, StreamKind, StreamRole, StreamSettings,
+    TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM, View, codec,
 };
 
 /// Closes a stream, and matches the checksums of no backup.
@@ -91,32 +93,34 @@ impl View {
             indexes.iter().for_each(|index| _ = sets.entry(*index).or_default().insert(*node));
         }
         let known = self.stream(*uuid).map_or(0, |stream| stream.partitions.len());
-        if !sets.keys().copied().eq((0..).skip(known).take(sets.len())) {
+        let is_coordinators =
+            name == TRANSACTIONS_STREAM && StreamRole::of(uuid.as_u128()) == StreamRole::Groups;
+        let mut end = sets.keys().last().map_or(0, |last| last.saturating_add(1));
+        // A gap is a partition that only a lost node had.
+        let fills_gaps = self.unclaimed.is_complete_for(self, name, *uuid);
+        if fills_gaps && is_coordinators && !sets.is_empty() {
+            end = end.max(TRANSACTION_PARTITIONS);
+        }
+        let indexes = u32::try_from(known).expect("a stream's partitions are bounded")..end;
+        let has_gaps = sets.len() < indexes.len();
+        if !sets.keys().all(|index| indexes.contains(index)) || (has_gaps && !fills_gaps) {
             return Err(bad_change(
                 "the reported partitions leave a gap, or the metadata has them",
             ));
         }
-        let count = |set: &BTreeSet<NodeId>| u8::try_from(set.len()).unwrap_or(u8::MAX);
         let replicas = sets.values().map(count).max().unwrap_or(1);
         check_replica_count(replicas)?;
         let mut create = CreateStream {
             name: name.clone(),
             kind: StreamKind::Log,
-            partitions: u32::try_from(known + sets.len()).unwrap_or(u32::MAX),
+            partitions: indexes.start.max(end),
             replicas,
             ack_quorum: majority_of(replicas),
             policy: Policy::ServeSettled,
             settings: StreamSettings::default(),
         };
         check_shape(&create)?;
-        let partitions = sets.values().map(|set| {
-            let all = CreateStream { ack_quorum: count(set), ..create.clone() };
-            let mut partition = self.first_term(&Vec::from_iter(set.iter().copied()), &all);
-            partition.epoch = Epoch::promise_of(1);
-            partition.must_ask = Some(0);
-            Arc::new(partition)
-        });
-        let partitions = partitions.collect();
+        let partitions = self.adopted_partitions(indexes, &sets, &create)?;
         if known > 0 {
             self.add_partitions(*uuid, partitions);
         } else {
@@ -135,7 +139,12 @@ impl View {
                 self.labels.get_or_insert_default().set(Labelled::Stream(*uuid), labels);
                 self.fit_stream(*uuid);
             }
+            if is_coordinators && self.has_defaults() {
+                self.let_coordinators_follow_hosts(*uuid, replicas);
+                self.fit_stream(*uuid);
+            }
         }
+        self.unclaimed.claim(name, *uuid, create.partitions);
         for &index in sets.keys() {
             let id = PartitionId { stream: *uuid, index };
             let mut next = self.next_term(id).expect("the partition is in its first term");
@@ -143,6 +152,28 @@ impl View {
             self.begin_term(id, next, Reason::MetadataRecovered, None);
         }
         Ok(Done::StreamCreated { stream: *uuid })
+    }
+
+    /// Returns the first term of each partition. A partition that no node has is placed as new.
+    fn adopted_partitions(
+        &self,
+        indexes: Range<u32>,
+        sets: &BTreeMap<u32, BTreeSet<NodeId>>,
+        create: &CreateStream,
+    ) -> Result<Vec<Arc<Partition>>, Refusal> {
+        let mut empty = match u32::try_from(indexes.len() - sets.len()).expect("it was a u32") {
+            0 => Vec::new(),
+            partitions => self.first_terms(&CreateStream { partitions, ..create.clone() })?,
+        };
+        let partition = |index: u32| {
+            let Some(set) = sets.get(&index) else { return empty.pop().expect("each gap has one") };
+            let all = CreateStream { ack_quorum: count(set), ..create.clone() };
+            let mut partition = self.first_term(&Vec::from_iter(set.iter().copied()), &all);
+            partition.epoch = Epoch::promise_of(1);
+            partition.must_ask = Some(0);
+            Arc::new(partition)
+        };
+        Ok(indexes.map(partition).collect())
     }
 
     /// Lets an adopted stream follow the hosts as a new one does, and returns the labels for that.
@@ -172,7 +203,7 @@ impl View {
     }
 
     fn check_adoption(&self, uuid: Uuid, create: &CreateStream) -> Result<(), Refusal> {
-        self.check_create(create)?;
+        self.check_insert(create)?;
         let grouped =
             create.name.strip_suffix(GROUPS_SUFFIX).and_then(|it| self.stream_by_name(it));
         let stands_alone = self.versions.is_some() && create.name == TRANSACTIONS_STREAM;
@@ -229,6 +260,10 @@ impl View {
             None => Ok(()),
         }
     }
+}
+
+fn count(set: &BTreeSet<NodeId>) -> u8 {
+    u8::try_from(set.len()).unwrap_or(u8::MAX)
 }
 
 fn bad_change(rule: &str) -> Refusal {

@@ -78,6 +78,12 @@ impl View {
     }
 
     pub(super) fn check_create(&self, create: &CreateStream) -> Result<(), Refusal> {
+        self.check_insert(create)?;
+        self.unclaimed.check_free(self, &create.name)
+    }
+
+    /// Checks that the metadata has room for a new or an adopted stream.
+    pub(super) fn check_insert(&self, create: &CreateStream) -> Result<(), Refusal> {
         check_shape(create)?;
         if self.stream_by_name(&create.name).is_some() {
             return Err(Refusal::StreamExists { name: create.name.clone() });

@@ -83,7 +83,6 @@ impl View {
         if self.paused_users.is_none() && self.users().iter().next().is_none() {
             return;
         }
-        self.begin_defaults();
         let is_member = |node: &&Node| !matches!(node.duty, Duty::Retired | Duty::Waiting);
         let awaited = self.nodes().filter(is_member).map(|node| node.name.clone()).collect();
         // If the metadata was saved during a pause, the nodes that had answered may have newer

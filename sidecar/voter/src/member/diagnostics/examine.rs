@@ -60,6 +60,7 @@ impl MetadataRole {
         findings.extend(check_failed_replicas(&view.name_failed_copies()));
         findings.extend(super::replaced_directories::check(&view));
         findings.extend(super::paused_users::check(&view));
+        findings.extend(super::unheard_nodes::check(&view));
         findings.extend(self.examine_health());
         findings.extend(check_served(&status.policies));
         findings

@@ -9,3 +9,4 @@ pub(super) mod peer_findings;
 mod quorum_status;
 pub(super) mod replaced_directories;
 pub(super) mod stats;
+mod unheard_nodes;

@@ -1,0 +1,172 @@
+//! The storage that nodes have and that recovered metadata does not know (metadata layout 11).
+//!
+//! After a recovery, every node reports its streams. One rule then covers streams, added
+//! partitions, consumer groups and transaction coordinators: no partition is created under a name
+//! while a node has, or may have, unclaimed partitions of that name.
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::shared_map::SharedMap;
+use super::{Duty, GROUPS_SUFFIX, Node, NodeId, Refusal, StorageId, View};
+
+/// The most streams in one part of an inventory, so that the part fits a log entry.
+const PART_STREAMS_MAX: usize = 512;
+
+/// A stream of which a node has replicas.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HeldStream {
+    /// The stream's id.
+    pub uuid: Uuid,
+    /// The stream's name.
+    pub name: String,
+    /// The highest index among the node's partitions of the stream.
+    pub index_last: u32,
+}
+
+/// A part of the list of a node's streams.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Inventory {
+    streams: Vec<HeldStream>,
+    is_last: bool,
+}
+
+impl Inventory {
+    /// Splits a node's streams into parts. There is at least one.
+    #[must_use]
+    pub fn parts(streams: &[HeldStream]) -> Vec<Inventory> {
+        let part = |streams: &[HeldStream]| Inventory { streams: streams.to_vec(), is_last: false };
+        let mut parts = Vec::from_iter(streams.chunks(PART_STREAMS_MAX).map(part));
+        parts.push(Inventory { streams: Vec::new(), is_last: true });
+        parts
+    }
+}
+
+/// One directory's share of an unclaimed stream.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Holding {
+    node: NodeId,
+    storage: StorageId,
+    stream: HeldStream,
+}
+
+impl Holding {
+    /// A holding stops counting with its disk or its node, and counts again if they return.
+    fn holder<'a>(&self, view: &'a View) -> Option<&'a Node> {
+        let node = view.node(self.node)?;
+        let is_present = node.storage == self.storage && !is_given_up(node);
+        (is_present && is_unknown(&self.stream, view)).then_some(node)
+    }
+}
+
+/// What the nodes have reported since a recovery. It is empty in a cluster that has had none.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unclaimed {
+    /// The nodes that have not reported all their streams.
+    awaited: SharedMap<NodeId, ()>,
+    by_name: SharedMap<String, Vec<Holding>>,
+}
+
+impl Unclaimed {
+    /// Returns the nodes whose reports keep all new partitions from being created.
+    pub fn awaited<'a>(&'a self, view: &'a View) -> impl Iterator<Item = &'a Node> {
+        self.awaited.keys().filter_map(|id| view.node(*id)).filter(|node| !is_given_up(node))
+    }
+
+    /// Returns each stream that has unclaimed partitions, once for each node that has some.
+    pub fn streams<'a>(&'a self, view: &'a View) -> impl Iterator<Item = (NodeId, Uuid)> {
+        let holdings = self.by_name.values().flatten();
+        holdings.filter_map(|holding| Some((holding.holder(view)?.id, holding.stream.uuid)))
+    }
+
+    /// Returns as much of a node's report as would change this record, if anything would.
+    #[must_use]
+    pub fn news_in(&self, view: &View, node: NodeId, mut part: Inventory) -> Option<Inventory> {
+        let storage = view.node(node)?.storage;
+        part.streams.retain(|stream| {
+            let holding = Holding { node, storage, stream: stream.clone() };
+            is_unknown(stream, view) && !self.holdings(&stream.name).contains(&holding)
+        });
+        let ends_wait = part.is_last && self.awaited.get(&node).is_some();
+        (ends_wait || !part.streams.is_empty()).then_some(part)
+    }
+
+    /// Refuses new partitions of the stream `name` if they might replace those on a node.
+    pub(super) fn check_free(&self, view: &View, name: &str) -> Result<(), Refusal> {
+        // A stream grows regardless of a namesake, whose partitions have other ids.
+        let current = view.stream_by_name(name);
+        let mut holdings = self.holdings(name).iter();
+        let holder = holdings.find_map(|holding| {
+            let is_replaced = current.is_none_or(|stream| stream.uuid == holding.stream.uuid);
+            holding.holder(view).filter(|_| is_replaced)
+        });
+        if let Some(Node { name: node, .. }) = holder {
+            let adopted = name.strip_suffix(GROUPS_SUFFIX).unwrap_or(name);
+            let rule = format!(
+                "node {node} has partitions of {name} that the recovered metadata does not know, \
+                 and new ones would hide them; take them back with `palisade stream adopt \
+                 {adopted}`"
+            );
+            return Err(Refusal::BadChange { rule });
+        }
+        let Some(Node { name: node, .. }) = self.awaited(view).next() else { return Ok(()) };
+        let what = format!(
+            "whether node {node} has partitions of {name} that the recovered metadata lacks; \
+             start that node with this release, or give it up with `palisade node drain {node} \
+             --replicas`"
+        );
+        Err(Refusal::CannotKnow { what })
+    }
+
+    /// Returns whether a node has reported the stream, and no other node remains to be heard.
+    pub(super) fn is_complete_for(&self, view: &View, name: &str, uuid: Uuid) -> bool {
+        self.holdings(name).iter().any(|holding| holding.stream.uuid == uuid)
+            && self.awaited(view).next().is_none()
+    }
+
+    pub(super) fn expect(&mut self, node: NodeId) {
+        self.awaited.insert(node, ());
+    }
+
+    pub(super) fn take(&mut self, node: NodeId, storage: StorageId, part: &Inventory) {
+        for stream in &part.streams {
+            let mut holdings = self.holdings(&stream.name).to_vec();
+            holdings.retain(|known| {
+                (known.node, known.storage, known.stream.uuid) != (node, storage, stream.uuid)
+            });
+            holdings.push(Holding { node, storage, stream: stream.clone() });
+            self.by_name.insert(stream.name.clone(), holdings);
+        }
+        if part.is_last {
+            self.awaited.remove(&node);
+        }
+    }
+
+    /// Forgets the holdings of a stream that now has `partitions`.
+    pub(super) fn claim(&mut self, name: &str, uuid: Uuid, partitions: u32) {
+        let Some(mut holdings) = self.by_name.remove(name) else { return };
+        holdings.retain(|Holding { stream, .. }| {
+            stream.uuid != uuid || stream.index_last >= partitions
+        });
+        if !holdings.is_empty() {
+            self.by_name.insert(name.to_owned(), holdings);
+        }
+    }
+
+    fn holdings(&self, name: &str) -> &[Holding] {
+        self.by_name.get(name).map_or(&[], Vec::as_slice)
+    }
+}
+
+fn is_unknown(held: &HeldStream, view: &View) -> bool {
+    let known = view.stream(held.uuid).map_or(0, |stream| stream.partitions.len());
+    held.index_last as usize >= known && view.tombstone(held.uuid).is_none()
+}
+
+fn is_given_up(node: &Node) -> bool {
+    node.duty == Duty::Retired || (node.gone && node.duty == Duty::Emptying)
+}
+
+#[cfg(test)]
+#[path = "unclaimed_tests.rs"]
+mod tests;
