@@ -10,8 +10,11 @@ use std::collections::BTreeSet;
 use palisade_engine_format::id::StreamId;
 use palisade_engine_format::transaction::{Decision, TransactionId};
 
+use super::Groups;
 use super::stored_group::{Change, POSITION, split_key};
+use crate::keyed::StateError;
 use crate::keyed::table::Table;
+use crate::partition::Freshness;
 
 const PENDING: u8 = b't';
 const PREFIX_BYTES: usize = 1 + 16 + 8 + 4;
@@ -34,6 +37,19 @@ impl Pending<'_> {
     /// Returns the partitions in which a position of the group is pending.
     pub(super) fn partitions(&self, group: &str) -> BTreeSet<u32> {
         self.of_group(group).into_iter().map(|(_, partition)| partition).collect()
+    }
+
+    /// Returns each group that has a pending position, with the transaction that it waits for.
+    pub(super) fn waiting_groups(&self) -> BTreeSet<(String, TransactionId)> {
+        let prefix = self.prefix();
+        let found = self.table.scan(&prefix, None).filter_map(|(key, _)| {
+            let (producer, rest) = key.get(prefix.len()..)?.split_first_chunk()?;
+            let (number, changed) = rest.split_first_chunk()?;
+            let id = TransactionId::new(u64::from_be_bytes(*producer), u32::from_be_bytes(*number));
+            let (group, _) = split_key(changed).filter(|_| changed.first() == Some(&POSITION))?;
+            Some((group.to_owned(), id))
+        });
+        found.collect()
     }
 
     /// Returns the deletions of what is pending in these partitions, because a later write wins.
@@ -102,6 +118,19 @@ impl Pending<'_> {
 
     fn prefix_of(&self, id: TransactionId) -> Vec<u8> {
         [&self.prefix()[..], &id.producer.to_be_bytes(), &id.number.to_be_bytes()].concat()
+    }
+}
+
+impl Groups {
+    /// Returns each group whose new consumers must wait, with the transaction that they wait for.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`StateError`] if the state has closed.
+    pub async fn waiting_groups(&self) -> Result<BTreeSet<(String, TransactionId)>, StateError> {
+        let storage = self.storage.0.stream;
+        let list = move |table: &Table| Pending { table, storage }.waiting_groups();
+        self.state.read(Freshness::Known, list).await
     }
 }
 

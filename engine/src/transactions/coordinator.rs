@@ -37,7 +37,7 @@ pub struct Coordinator {
 pub struct Requester {
     /// The transactional id.
     pub name: String,
-    /// `None` may use any id, and starts a new one for no user.
+    /// `None` may use any id. A user may use its own ids, and those that belong to no user.
     pub user: Option<String>,
 }
 
@@ -90,12 +90,14 @@ impl Coordinator {
     }
 
     /// Fences the id's previous producer, and ends its transaction. See `Record::restart` for
-    /// `own`. The requester takes over the id of another user for whom `is_deleted` holds.
+    /// `own`. A new id belongs to `owner`, which is empty without authentication. The requester
+    /// takes over an id that belongs to no user, or to one for whom `is_deleted` holds.
     pub async fn start_producer(
         &self,
         requester: Requester,
         timeout: Duration,
         own: Option<Session>,
+        owner: String,
         is_deleted: impl FnOnce(&str) -> bool + Send + 'static,
     ) -> Result<(Session, Delivery), TransactionError> {
         if !(1..=ID_BYTES_MAX).contains(&requester.name.len()) {
@@ -109,14 +111,14 @@ impl Coordinator {
             if let (Some(record), Some(user)) = (record.as_mut(), &user)
                 && record.user != *user
             {
-                if !is_deleted(&record.user) {
+                if !record.user.is_empty() && !is_deleted(&record.user) {
                     return Err(TransactionError::OtherUser);
                 }
                 record.user.clone_from(user);
             }
             let record = match record {
                 Some(record) => record.restart(own, timeout, moment).map(|()| record)?,
-                none => none.insert(Record::new(user.unwrap_or_default(), timeout, moment)),
+                none => none.insert(Record::new(owner, timeout, moment)),
             };
             Ok((record.session, Vec::new()))
         })
@@ -181,6 +183,29 @@ impl Coordinator {
         .await
     }
 
+    /// Aborts a transaction for an operator and fences its producer, unless the transaction is
+    /// decided. Returns the decision that holds, or `None` if the coordinator no longer knows it.
+    pub async fn abort(
+        &self,
+        requester: Requester,
+        id: TransactionId,
+    ) -> Result<(Option<Decision>, Delivery), TransactionError> {
+        self.change(requester, move |record, _, moment| {
+            Ok((record.as_mut().and_then(|record| record.abort(id, moment)), Vec::new()))
+        })
+        .await
+    }
+
+    /// Hands an id over to a user. Returns whether the id exists.
+    pub async fn assign(&self, name: String, owner: String) -> Result<bool, TransactionError> {
+        let assigned = self.change(Requester { name, user: None }, move |record, _, _| {
+            let Some(record) = record else { return Ok((false, Vec::new())) };
+            record.user = owner;
+            Ok((true, Vec::new()))
+        });
+        Ok(assigned.await?.0)
+    }
+
     /// Aborts the session's transaction in the background, as soon as the disk has space for that.
     pub(super) fn abandon(&self, name: String, session: Session) {
         // A coordinator that has closed aborts the transaction when it is opened again.
@@ -227,7 +252,8 @@ impl Coordinator {
         let job = move |task: &mut TableTask| {
             let ledger = Ledger(task.table());
             let before = ledger.record(&name)?;
-            if before.as_ref().zip(user).is_some_and(|(record, user)| record.user != user) {
+            let owned = before.as_ref().filter(|record| !record.user.is_empty());
+            if owned.zip(user).is_some_and(|(record, user)| record.user != user) {
                 return Err(TransactionError::OtherUser);
             }
             let mut record = before.clone();

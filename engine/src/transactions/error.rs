@@ -38,7 +38,10 @@ pub enum TransactionError {
     #[error("the producer has no open transaction that includes this partition")]
     NotOpen,
     /// Another user has started a producer with this transactional id first.
-    #[error("the transactional id belongs to another user")]
+    #[error(
+        "the transactional id belongs to another user; an administrator can hand it over with \
+         `palisade transaction assign`"
+    )]
     OtherUser,
     /// The transaction would exceed [`STREAMS_MAX`]. Split it.
     #[error("a transaction includes at most {STREAMS_MAX} streams")]

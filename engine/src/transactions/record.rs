@@ -257,6 +257,22 @@ impl Record {
         }
     }
 
+    /// Aborts the transaction `id` if it is open, and fences its producer. Returns the decision of
+    /// that transaction, unless a later one or a restart has replaced it.
+    pub(super) fn abort(&mut self, id: TransactionId, moment: Moment) -> Option<Decision> {
+        match self.phase {
+            _ if self.transaction != id => None,
+            Phase::Idle => None,
+            Phase::Open => {
+                self.phase = Phase::Ending(Decision::Abort);
+                self.previous = None;
+                self.advance(moment);
+                Some(Decision::Abort)
+            }
+            Phase::Ending(decision) | Phase::Ended(decision) => Some(decision),
+        }
+    }
+
     /// Records that every participant has applied the decision.
     pub(super) fn complete(&mut self) {
         if let Phase::Ending(decision) = self.phase {

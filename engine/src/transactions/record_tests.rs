@@ -117,3 +117,27 @@ fn retry_is_recognised_across_the_overflow_of_the_epoch() {
     }
     assert_ne!(session.producer, first.producer);
 }
+
+#[test]
+fn operator_aborts_only_the_open_transaction_that_was_named() {
+    let moment = Moment { now: WallTime(1), fresh_producer: 9 };
+    let mut open = Record::new(String::new(), Duration::from_secs(60), moment);
+    let session = open.session;
+    let earlier = open.transaction;
+    open.join(session, Joining::Begin, moment.now).unwrap();
+    let id = open.transaction;
+    let mut committed = open.clone();
+    committed.decide(session, Decision::Commit, Renewal::NewSession, moment).unwrap();
+    let before = (open.clone(), committed.clone());
+
+    assert_eq!(open.abort(earlier, moment), None);
+    assert_eq!(committed.abort(id, moment), Some(Decision::Commit));
+    assert_eq!((&open, &committed), (&before.0, &before.1));
+    assert_eq!([open.abort(id, moment), open.abort(id, moment)], [Some(Decision::Abort); 2]);
+
+    let late = open.decide(session, Decision::Commit, Renewal::NewSession, moment);
+    assert!(matches!(late, Err(TransactionError::Fenced)));
+    committed.complete();
+    committed.restart(None, Duration::from_secs(60), moment).unwrap();
+    assert_eq!(committed.abort(id, moment), None, "a forgotten commit is no abort");
+}

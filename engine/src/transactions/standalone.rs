@@ -120,8 +120,10 @@ impl Transactions {
         timeout: Duration,
     ) -> Result<TransactionalProducer, TransactionError> {
         let requester = Requester { name: name.to_owned(), user: None };
-        let (session, previous) =
-            self.coordinator.start_producer(requester.clone(), timeout, None, |_| false).await?;
+        let (session, previous) = self
+            .coordinator
+            .start_producer(requester.clone(), timeout, None, String::new(), |_| false)
+            .await?;
         previous.wait_for_previous().await?;
         Ok(TransactionalProducer::new(self.clone(), requester, session))
     }

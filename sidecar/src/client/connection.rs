@@ -247,7 +247,7 @@ impl Connection {
             }) => self.version >= VERSION_18,
             Outgoing::Consumer(_) => self.version >= VERSION_12,
             Outgoing::V14(_) => self.version >= VERSION_14,
-            Outgoing::V17(_) => self.version >= VERSION_17,
+            Outgoing::V17(request) => self.version >= request.version(),
         }
     }
 

@@ -15,7 +15,7 @@ use palisade_sidecar_metadata::wire::data::{DataError, Response};
 use palisade_sidecar_metadata::wire::encoded::Reply;
 use palisade_sidecar_metadata::wire::session::PartitionKey;
 use palisade_sidecar_metadata::wire::transactions::{
-    Claim, CoordinatorCall, Ended, JoinedPartition, LISTED_MAX, ParticipantCall, RequestV17,
+    Claim, CoordinatorCall, Ended, Fate, JoinedPartition, LISTED_MAX, ParticipantCall, RequestV17,
     ResponseV17, TransactionSummary,
 };
 use tokio::time::{Instant, timeout};
@@ -37,27 +37,56 @@ impl TransactionCalls {
         partition_of(name.as_bytes(), TRANSACTION_PARTITIONS)
     }
 
+    /// Returns the id of the coordinators' stream, if the metadata has one.
+    pub async fn coordinators(&self) -> Result<Option<u128>, ClientError> {
+        match self.0.known_stream_id(TRANSACTIONS_STREAM).await {
+            Ok(id) if StreamRole::of(id) == StreamRole::Groups => Ok(Some(id)),
+            Ok(_) | Err(ClientError::UnknownStream { .. }) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Returns the unfinished transactions, ordered by their ids.
     pub async fn list(&self) -> Result<Vec<TransactionSummary>, ClientError> {
         let mut all = Vec::new();
-        match self.0.known_stream_id(TRANSACTIONS_STREAM).await {
-            Ok(id) if StreamRole::of(id) == StreamRole::Groups => {}
-            Ok(_) | Err(ClientError::UnknownStream { .. }) => return Ok(all),
-            Err(error) => return Err(error),
-        }
-        for partition in 0..TRANSACTION_PARTITIONS {
-            let mut next = Some(String::new());
-            while let Some(after) = next {
-                let list = CoordinatorCall::List { after };
-                let ResponseV17::Listed(page) = self.ask_coordinator(partition, list).await? else {
-                    return Err(unexpected("transactions"));
-                };
-                next = page.get(LISTED_MAX - 1).map(|last| last.id.clone());
-                all.extend(page);
+        if self.coordinators().await?.is_some() {
+            for partition in 0..TRANSACTION_PARTITIONS {
+                all.extend(self.list_of(partition).await?);
             }
         }
         all.sort_unstable_by(|one, other| one.id.cmp(&other.id));
         Ok(all)
+    }
+
+    /// Returns the unfinished transactions of one coordinator.
+    pub async fn list_of(&self, partition: u32) -> Result<Vec<TransactionSummary>, ClientError> {
+        let mut all = Vec::new();
+        let mut next = Some(String::new());
+        while let Some(after) = next {
+            let list = CoordinatorCall::List { after };
+            let ResponseV17::Listed(page) = self.ask_coordinator(partition, list).await? else {
+                return Err(unexpected("transactions"));
+            };
+            next = page.get(LISTED_MAX - 1).map(|last| last.id.clone());
+            all.extend(page);
+        }
+        Ok(all)
+    }
+
+    /// Has the coordinator abort a listed transaction, unless that is decided.
+    pub async fn abort(&self, listed: &TransactionSummary) -> Result<Fate, ClientError> {
+        let transaction = (listed.producer, listed.number);
+        let abort = CoordinatorCall::Abort { name: listed.id.clone(), transaction };
+        match self.ask_coordinator(Self::partition_of(&listed.id), abort).await? {
+            ResponseV17::Fate(fate) => Ok(fate),
+            _ => Err(unexpected("a decision")),
+        }
+    }
+
+    /// Hands a transactional id over to a user.
+    pub async fn assign(&self, name: &str, user: &str) -> Result<(), ClientError> {
+        let assign = CoordinatorCall::Assign { name: name.to_owned(), user: user.to_owned() };
+        self.ask_coordinator(Self::partition_of(name), assign).await.map(drop)
     }
 
     /// Returns the transactions that hold back the readers of a partition, each with its first

@@ -39,7 +39,7 @@ mod what_if;
 use std::io::{ErrorKind, Write as _, stdout};
 
 use anyhow::Context;
-use palisade_cli::{AdminCommand, ChangeArgs, NodeAdminCommand, TransactionCommand};
+use palisade_cli::{AdminCommand, ChangeArgs, NodeAdminCommand};
 use palisade_process::outcome::{AnsweredRefusal, Outcome, UsageError};
 use palisade_process::runtime::{run_here, run_threaded};
 use palisade_sidecar::admin::{AdminAnswer, AdminChange, AdminError, ChangeRequest};
@@ -52,9 +52,7 @@ pub fn run(command: &AdminCommand, json: bool) -> anyhow::Result<Outcome> {
         AdminCommand::Status(args) => run_here(status::run(args, json)),
         AdminCommand::Stream(command) => run_here(stream::run(command, json)),
         AdminCommand::Partition(command) => run_here(partition::run(command, json)),
-        AdminCommand::Transaction(TransactionCommand::List(args)) => {
-            run_here(transaction::list(args, json))
-        }
+        AdminCommand::Transaction(command) => run_here(transaction::run(command, json)),
         AdminCommand::Rebalance(args) => run_here(rebalance::run(args, json)),
         AdminCommand::Config(command) => run_here(config::run(command, json)),
         AdminCommand::Voter(command) => run_here(voter::run(command, json)),

@@ -33,7 +33,9 @@ pub(crate) async fn run(command: &PartitionCommand, json: bool) -> anyhow::Resul
             let expected_epoch = args.expected_epoch.clone();
             (AdminChange::ChangeReplicas { partition, replicas, expected_epoch }, &args.change)
         }
-        PartitionCommand::Abort(args) => return crate::transaction::abort(args, json).await,
+        PartitionCommand::Abort(args) => {
+            return crate::transaction::abort_in_partition(args, json).await;
+        }
         PartitionCommand::Recover(args) => return crate::unclean_election::run(args, json).await,
     };
     submit_and_print(change, args, json).await

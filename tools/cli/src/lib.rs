@@ -153,7 +153,7 @@ pub enum AdminCommand {
     /// Show partitions and their election history, or change their owners and replicas.
     #[command(subcommand)]
     Partition(PartitionCommand),
-    /// Show the transactions that hold readers back.
+    /// Show or abort the transactions that hold readers back, or hand an ID over.
     #[command(subcommand)]
     Transaction(TransactionCommand),
     /// Spread replicas and owners evenly over the nodes.
@@ -215,9 +215,38 @@ pub enum AdminCommand {
 pub enum TransactionCommand {
     /// List the transactions that are open, or have not reached all their partitions.
     ///
-    /// A transaction ends at its timeout. To abort one sooner, fence its producer with `palisade
-    /// produce STREAM --transaction ID </dev/null`.
+    /// A transaction ends at its timeout. `palisade transaction abort` ends one sooner.
     List(AdminArgs),
+    /// Abort the open transaction of a transactional ID, and fence its producer.
+    ///
+    /// The coordinator decides, so a transaction that has committed is never aborted. The command
+    /// exits with 3 if the transaction has committed or none is open, and with 4 if the outcome is
+    /// unknown.
+    Abort(TransactionAbortArgs),
+    /// Hand a transactional ID over to a user.
+    ///
+    /// The previous owner's producer is refused from then on. Its open transaction is aborted when
+    /// the new owner starts a producer, or at its timeout.
+    Assign(TransactionAssignArgs),
+}
+
+#[derive(Debug, Args)]
+pub struct TransactionAbortArgs {
+    /// The transactional ID, as `palisade transaction list` shows it.
+    pub id: String,
+    #[command(flatten)]
+    pub admin: AdminArgs,
+}
+
+#[derive(Debug, Args)]
+pub struct TransactionAssignArgs {
+    /// The transactional ID.
+    pub id: String,
+    /// The new owner.
+    #[arg(long, value_name = "USER")]
+    pub to: String,
+    #[command(flatten)]
+    pub admin: AdminArgs,
 }
 
 #[derive(Debug, Args)]

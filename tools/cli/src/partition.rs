@@ -25,7 +25,8 @@ pub enum PartitionCommand {
     ///
     /// After an unclean election, a partition may lack the end of a transaction, or the coordinator
     /// may have forgotten it. It then holds back all readers. Other partitions may have committed
-    /// it. A transaction that its coordinator still knows is left alone.
+    /// it. A transaction that its coordinator still knows is left alone, and so is every
+    /// transaction while recovered metadata lacks the coordinators.
     Abort(PartitionShowArgs),
 }
 

@@ -111,6 +111,12 @@ impl Permissions {
         self.check(Action::Administer).is_err().then(|| self.who().to_owned())
     }
 
+    /// Returns whom the client's new transactional ids belong to. It is empty without TLS.
+    #[must_use]
+    pub fn transactional_owner(&self) -> String {
+        if self.who() == "anonymous" { String::new() } else { self.who().to_owned() }
+    }
+
     /// Checks that the client may do `action`.
     ///
     /// # Errors

@@ -14,6 +14,7 @@ use super::consumers::GroupCall;
 use super::data::AppendRequest;
 use super::reads::Origin;
 use super::session::PartitionKey;
+use super::version::{VERSION_17, VERSION_18};
 use crate::millis::millis;
 use crate::state::Refusal;
 
@@ -55,6 +56,16 @@ pub enum CoordinatorCall {
     /// Lists the unfinished transactions whose ids come after this one.
     List {
         after: String,
+    },
+    /// Aborts this transaction of the id, unless it is decided. Only for nodes of version 18.
+    Abort {
+        name: String,
+        transaction: (u64, u32),
+    },
+    /// Hands the id over to a user. Only for nodes of version 18.
+    Assign {
+        name: String,
+        user: String,
     },
 }
 
@@ -119,6 +130,20 @@ pub enum ResponseV17 {
     Pending(Vec<u32>),
     /// The producer id, the number and the first offset of each transaction.
     Open(Vec<(u64, u32, u64)>),
+    /// Answers [`CoordinatorCall::Abort`].
+    Fate(Fate),
+}
+
+/// What has become of a transaction that an operator wanted to abort.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Fate {
+    /// `unfinished` says why some participant has not learned that yet.
+    Aborted {
+        unfinished: Option<String>,
+    },
+    Committed,
+    /// It has ended, and the coordinator no longer knows how.
+    Unknown,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -183,6 +208,19 @@ pub enum LookupAnswerV17 {
     Refused(Refusal),
     /// This voter does not know. Ask another, or ask again.
     Unknown,
+}
+
+impl RequestV17 {
+    /// Returns the oldest wire version whose nodes understand the request.
+    pub fn version(&self) -> u8 {
+        match self {
+            RequestV17::Coordinator(
+                _,
+                CoordinatorCall::Abort { .. } | CoordinatorCall::Assign { .. },
+            ) => VERSION_18,
+            _ => VERSION_17,
+        }
+    }
 }
 
 impl Claim {

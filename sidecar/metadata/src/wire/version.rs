@@ -30,7 +30,8 @@ pub const VERSION_15: u8 = 15;
 pub const VERSION_16: u8 = 16;
 /// The version of transactions.
 pub const VERSION_17: u8 = 17;
-/// The version of the questions about Kafka's members and topics, and of a node's offer of its users.
+/// The version of the questions about Kafka's members and topics, of a node's offer of its users
+/// and its inventory, and of an operator's calls to a transaction coordinator.
 pub const VERSION_18: u8 = 18;
 /// The newest version that this build supports.
 pub const NEWEST_VERSION: u8 = VERSION_18;

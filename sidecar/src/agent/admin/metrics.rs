@@ -70,8 +70,10 @@ fn of_health(node: &Components, text: &mut MetricsText) {
     text.gauge("kept_record_files", help, node.health.kept_files());
     let held_back = node.health.held_back();
     let help = "Owned partitions whose readers wait for an open transaction";
-    text.gauge("partitions_held_back", help, held_back.count());
-    let help = "The longest time for which one transaction has held back such a partition";
+    text.gauge("partitions_held_back", help, held_back.partitions());
+    let help = "Consumer groups whose new consumers wait for an open transaction";
+    text.gauge("groups_held_back", help, held_back.groups());
+    let help = "The longest time for which one transaction has held back such a partition or group";
     text.gauge("held_back_seconds", help, held_back.longest().as_secs());
     drop(held_back);
     let by_peer = |of: fn(&PeerLag) -> String| {

@@ -24,6 +24,7 @@ use self::informed::Informed;
 use self::known_stream::KnownStream;
 use super::errors::{group_failed, state_failed};
 use super::{ConsumerHost, Hosted, Hosting, MEASURE_EVERY};
+use crate::agent::health::held_back::Hold;
 use crate::agent::sync::lock;
 
 /// Each time this many positions or partitions add one interval to the pause between measurements.
@@ -271,6 +272,12 @@ pub(super) async fn host(hosting: &Hosting) -> DataError {
 async fn publish_lags(hosting: &Hosting, service: &GroupService) -> Infallible {
     let mut epochs_seen = 0;
     loop {
+        // State that has closed has no waiting consumers, and its end is reported by the caller.
+        let waiting = service.groups.waiting_groups().await.unwrap_or_default();
+        let stream = service.stream.name();
+        hosting.publish_waiting(Vec::from_iter(waiting.into_iter().map(|(group, transaction)| {
+            Hold::Group { stream: stream.to_owned(), group, transaction }
+        })));
         // An owner that cannot confirm its positions reports none, because a successor may.
         let positions = service.measure(&mut epochs_seen).await.unwrap_or_else(|error| {
             tracing::debug!(stream = service.stream.name(), %error, "the lags are unknown");

@@ -28,6 +28,7 @@ use tokio::time::sleep;
 
 use self::groups::GroupService;
 use super::context::NodeContext;
+use super::health::held_back::Hold;
 use super::sync::lock;
 use crate::client::{DataClient, DataClientConfig};
 
@@ -56,6 +57,8 @@ pub(crate) struct ConsumerHost {
     stalled: Mutex<BTreeMap<PartitionId, PartitionName>>,
     /// The streams whose groups have little room for more positions, by the partition of those.
     crowded: Mutex<BTreeMap<PartitionId, String>>,
+    /// The groups with a position that waits for its transaction, by the partition of those.
+    waiting: Mutex<BTreeMap<PartitionId, Vec<Hold>>>,
     /// The runtime of the session thread, because a shard must never wait for another process.
     runtime: OnceLock<Handle>,
     remote: transactions::Remote,
@@ -95,6 +98,12 @@ impl ConsumerHost {
         lock(&self.measured).remove(id);
         lock(&self.stalled).remove(id);
         lock(&self.crowded).remove(id);
+        lock(&self.waiting).remove(id);
+    }
+
+    /// Returns the groups that open transactions held back when they were last measured.
+    pub(crate) fn waiting_groups(&self) -> Vec<Hold> {
+        lock(&self.waiting).values().flatten().cloned().collect()
     }
 
     pub(crate) fn findings(&self) -> impl Iterator<Item = Finding> {
@@ -254,6 +263,15 @@ impl Hosting {
 
     fn publish(&self, hosted: Result<Hosted, DataError>) {
         self.host.publish(self.partition.id(), hosted);
+    }
+
+    fn publish_waiting(&self, groups: Vec<Hold>) {
+        let mut waiting = lock(&self.host.waiting);
+        if groups.is_empty() {
+            waiting.remove(&self.partition.id());
+        } else {
+            waiting.insert(self.partition.id(), groups);
+        }
     }
 
     fn publish_measured(&self, measured: Consumers) {

@@ -400,11 +400,16 @@ impl<'a, C: Connection> Requests<'a, C> {
             }
             RequestV17::Coordinator(key, call) => {
                 self.check_access(ticket, key, |_| match call {
-                    CoordinatorCall::Start { .. } | CoordinatorCall::End { .. } => Action::Transact,
-                    CoordinatorCall::Join { .. } => Action::Administer,
+                    CoordinatorCall::Start { .. }
+                    | CoordinatorCall::End { .. }
+                    | CoordinatorCall::Abort { .. } => Action::Transact,
+                    CoordinatorCall::Join { .. } | CoordinatorCall::Assign { .. } => {
+                        Action::Administer
+                    }
                     CoordinatorCall::List { .. } => Action::ViewStatus,
                 })?;
-                Box::pin(async move { server.coordinate(key, call, user).await })
+                let owner = self.caller.permissions().transactional_owner();
+                Box::pin(async move { server.coordinate(key, call, user, owner).await })
             }
             RequestV17::Append { claim, request, encoding } => {
                 let (partition, encoding) =

@@ -17,7 +17,7 @@ use palisade_sidecar_metadata::wire::encoded::Reply;
 use palisade_sidecar_metadata::wire::reads::Origin;
 use palisade_sidecar_metadata::wire::session::PartitionKey;
 use palisade_sidecar_metadata::wire::transactions::{
-    Claim, CoordinatorCall, Ended, JoinedPartition, LISTED_MAX, ParticipantCall, ResponseV17,
+    Claim, CoordinatorCall, Ended, Fate, JoinedPartition, LISTED_MAX, ParticipantCall, ResponseV17,
     TransactionSummary, decision_of,
 };
 
@@ -105,12 +105,13 @@ impl TransactionServer {
         writers.insert(slot, writer);
     }
 
-    /// `user` owns the ids that the call may use.
+    /// `user` owns the ids that the call may use, and `owner` gets a new one.
     pub(super) async fn coordinate(
         &self,
         key: PartitionKey,
         call: CoordinatorCall,
         user: Option<String>,
+        owner: String,
     ) -> Result<Reply, DataError> {
         let response = match call {
             CoordinatorCall::Start { name, timeout_ms } => {
@@ -118,8 +119,13 @@ impl TransactionServer {
                 let timeout = Duration::from_millis(timeout_ms);
                 let access = self.port.service.access.clone();
                 let is_deleted = move |owner: &str| access.is_deleted(owner);
-                let started =
-                    coordinator.start_producer(Requester { name, user }, timeout, None, is_deleted);
+                let started = coordinator.start_producer(
+                    Requester { name, user },
+                    timeout,
+                    None,
+                    owner,
+                    is_deleted,
+                );
                 let (session, previous) = started.await.map_err(transaction_failed)?;
                 previous.wait_for_previous().await.map_err(transaction_failed)?;
                 ResponseV17::Started { producer: session.producer, epoch: session.epoch }
@@ -138,8 +144,35 @@ impl TransactionServer {
                 let listed = listed.map_err(state_failed)?.into_iter();
                 ResponseV17::Listed(listed.map(TransactionSummary::of).collect())
             }
+            CoordinatorCall::Abort { name, transaction: (producer, number) } => {
+                let coordinator = self.coordinator(key, Some(&name))?;
+                let id = TransactionId::new(producer, number);
+                ResponseV17::Fate(abort(&coordinator, Requester { name, user }, id).await?)
+            }
+            CoordinatorCall::Assign { name, user } => {
+                self.assign(&self.coordinator(key, Some(&name))?, name, &user).await?;
+                ResponseV17::Done
+            }
         };
         Ok(Reply::Transaction(response))
+    }
+
+    async fn assign(
+        &self,
+        coordinator: &Coordinator,
+        name: String,
+        user: &str,
+    ) -> Result<(), DataError> {
+        let owner = format!("user {user}");
+        if self.port.service.access.is_deleted(&owner) {
+            let reason = format!("there is no user {user:?}; see `palisade user list`");
+            return Err(DataError::Invalid { reason });
+        }
+        if coordinator.assign(name, owner).await.map_err(decision_failed)? {
+            return Ok(());
+        }
+        let reason = "no producer has this transactional id, so it goes to the first user of it";
+        Err(DataError::Invalid { reason: reason.to_owned() })
     }
 
     fn coordinator(&self, key: PartitionKey, name: Option<&str>) -> Result<Coordinator, DataError> {
@@ -238,14 +271,33 @@ async fn end(
     let session = claim.session();
     let requester = Requester { name: claim.name, user: claim.user };
     let decided = coordinator.end(requester, session, wanted, Renewal::NewSession).await;
-    let (outcome, delivery) = decided.map_err(|error| match error {
-        // A successor may find the decision in the log.
-        TransactionError::State(_) => DataError::Unknown,
-        error => transaction_failed(error),
-    })?;
+    let (outcome, delivery) = decided.map_err(decision_failed)?;
     Ok(Ended {
         has_committed: outcome.decision == Decision::Commit,
         next: (outcome.next.producer, outcome.next.epoch),
         unfinished: delivery.wait().await.err().map(|error| error.to_string()),
     })
+}
+
+async fn abort(
+    coordinator: &Coordinator,
+    requester: Requester,
+    id: TransactionId,
+) -> Result<Fate, DataError> {
+    let (decision, delivery) = coordinator.abort(requester, id).await.map_err(decision_failed)?;
+    Ok(match decision {
+        Some(Decision::Abort) => {
+            Fate::Aborted { unfinished: delivery.wait().await.err().map(|error| error.to_string()) }
+        }
+        Some(Decision::Commit) => Fate::Committed,
+        None => Fate::Unknown,
+    })
+}
+
+fn decision_failed(error: TransactionError) -> DataError {
+    match error {
+        // A successor may find the decision in the log.
+        TransactionError::State(_) => DataError::Unknown,
+        error => transaction_failed(error),
+    }
 }

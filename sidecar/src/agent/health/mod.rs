@@ -6,7 +6,7 @@ mod clock_file;
 mod cluster_clock;
 mod disk_watch;
 mod findings;
-mod held_back;
+pub(crate) mod held_back;
 mod lags;
 mod lost_records;
 mod prober;
@@ -218,7 +218,8 @@ async fn keep_probing(monitor: &HealthMonitor) {
 async fn keep_watching_transactions(monitor: &HealthMonitor) {
     loop {
         sleep(PROBE_EVERY).await;
-        let sample = monitor.context.engine().map(held_back::sample).unwrap_or_default();
+        let mut sample = monitor.context.engine().map(held_back::sample).unwrap_or_default();
+        sample.extend(monitor.consumers.waiting_groups());
         monitor.health.held_back().update(sample, monitor.context.now().boottime);
     }
 }

@@ -65,8 +65,13 @@ fn start(world: &SimulatedWorld) -> (Coordinator, Arc<Remote>, Session) {
 fn start_on(world: &SimulatedWorld, log: Partition) -> (Coordinator, Arc<Remote>, Session) {
     let remote = Arc::new(Remote::default());
     let coordinator = world.run(Coordinator::open(log, remote.clone())).expect("it opens");
-    let started =
-        world.run(coordinator.start_producer(by("ann"), TIMEOUT_DEFAULT, None, |_| false));
+    let started = world.run(coordinator.start_producer(
+        by("ann"),
+        TIMEOUT_DEFAULT,
+        None,
+        "ann".into(),
+        |_| false,
+    ));
     (coordinator, remote, started.expect("the producer starts").0)
 }
 
@@ -86,8 +91,13 @@ fn id_belongs_to_its_first_user() {
     let world = SimulatedWorld::new(1);
     let (coordinator, _, session) = start(&world);
 
-    let started =
-        world.run(coordinator.start_producer(by("bob"), TIMEOUT_DEFAULT, None, |_| false));
+    let started = world.run(coordinator.start_producer(
+        by("bob"),
+        TIMEOUT_DEFAULT,
+        None,
+        "bob".into(),
+        |_| false,
+    ));
     let joined = world.run(coordinator.join(by("bob"), session, partitions(&[0]), Joining::Begin));
 
     assert!(matches!(started, Err(TransactionError::OtherUser)));
@@ -163,8 +173,13 @@ fn full_disk_refuses_the_next_transaction_and_all_end_once_there_is_space() {
         let (coordinator, _, _) = start(&world);
         let commit_until_refused = async |number: u32| -> Result<(), TransactionError> {
             let requester = Requester { name: number.to_string(), user: None };
-            let started =
-                coordinator.start_producer(requester.clone(), TIMEOUT_DEFAULT, None, |_| false);
+            let started = coordinator.start_producer(
+                requester.clone(),
+                TIMEOUT_DEFAULT,
+                None,
+                String::new(),
+                |_| false,
+            );
             let (session, _) = started.await?;
             loop {
                 commit(&coordinator, requester.clone(), session).await?;

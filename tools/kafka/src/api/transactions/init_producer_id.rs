@@ -74,11 +74,12 @@ impl InitProducerIdRequest {
         let own = own.transpose()?;
         let timeout = millis(self.transaction_timeout_ms);
         let requester = call.requester(name);
+        let owner = call.peer.permissions.transactional_owner();
         let access = call.cluster.access.clone();
         let is_deleted = move |owner: &str| access.is_deleted(owner);
         coordinate(call.cluster, name, |coordinator| async move {
             let (session, previous) =
-                coordinator.start_producer(requester, timeout, own, is_deleted).await?;
+                coordinator.start_producer(requester, timeout, own, owner, is_deleted).await?;
             previous.wait_for_previous().await.map(|()| producer_of(session))
         })
         .await
