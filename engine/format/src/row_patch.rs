@@ -8,7 +8,6 @@
 //!
 //! A patch copies no more bytes than the old row has.
 
-use std::collections::HashMap;
 use std::ops::Range;
 
 use super::error::{FormatError, Structure};
@@ -17,10 +16,55 @@ use super::fields::{FieldReader, FieldVec};
 /// The shortest range that is worth a step.
 const MATCH_BYTES: usize = 32;
 
+/// The most blocks of the old row that are indexed. A row with many producers has megabytes, and
+/// its shard does nothing else during a comparison.
+const BLOCKS_MAX: usize = 1 << 13;
+
+type Block = [u8; MATCH_BYTES];
+
+/// Finds blocks in a row. Of the blocks that share a slot it knows only the first, which at worst
+/// makes a patch longer.
+struct BlockIndex<'a> {
+    row: &'a [u8],
+    starts: Vec<usize>,
+}
+
+impl BlockIndex<'_> {
+    fn of(row: &[u8]) -> BlockIndex<'_> {
+        let blocks = row.as_chunks::<MATCH_BYTES>().0;
+        let slots = (2 * blocks.len().min(BLOCKS_MAX)).next_power_of_two();
+        let mut index = BlockIndex { row, starts: vec![0; slots] };
+        let stride = blocks.len().div_ceil(BLOCKS_MAX).max(1);
+        for (number, block) in blocks.iter().enumerate().step_by(stride).rev() {
+            let slot = index.slot(block);
+            index.starts[slot] = number * MATCH_BYTES;
+        }
+        index
+    }
+
+    fn slot(&self, block: &Block) -> usize {
+        let mix = |hash: u64, word: &[u8; 8]| {
+            (hash.rotate_left(29) ^ u64::from_le_bytes(*word)).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+        };
+        (block.as_chunks::<8>().0.iter().fold(0, mix) >> 48) as usize & (self.starts.len() - 1)
+    }
+
+    fn find(&self, block: &Block) -> Option<usize> {
+        let start = self.starts[self.slot(block)];
+        (self.row[start..].first_chunk() == Some(block)).then_some(start)
+    }
+}
+
+/// Returns the number of bytes with which both begin.
+fn common_bytes(old: &[u8], new: &[u8]) -> usize {
+    let blocks = old.as_chunks::<MATCH_BYTES>().0.iter().zip(new.as_chunks::<MATCH_BYTES>().0);
+    let whole = MATCH_BYTES * blocks.take_while(|(old, new)| old == new).count();
+    whole + old[whole..].iter().zip(&new[whole..]).take_while(|(old, new)| old == new).count()
+}
+
 /// Returns the patch that turns `old` into `new`. It copies no more than `old` has.
 pub fn diff(old: &[u8], new: &[u8]) -> Vec<u8> {
-    let blocks = old.chunks_exact(MATCH_BYTES).enumerate().rev();
-    let starts: HashMap<_, _> = blocks.map(|(index, it)| (it, index * MATCH_BYTES)).collect();
+    let index = BlockIndex::of(old);
     let mut patch = FieldVec::default();
     let mut add_step = |copied: Range<usize>, added: &[u8]| {
         [copied.start, copied.len(), added.len()].into_iter().for_each(|it| patch.count(it));
@@ -30,15 +74,21 @@ pub fn diff(old: &[u8], new: &[u8]) -> Vec<u8> {
     let mut added_start = 0;
     let mut at = 0;
     let mut budget = old.len();
-    while let Some(block) = new.get(at..at + MATCH_BYTES).filter(|_| budget > 0) {
-        let Some(&start) = starts.get(block) else {
+    while let Some(block) = new[at..].first_chunk().filter(|_| budget > 0) {
+        let Some(found) = index.find(block) else {
             at += 1;
             continue;
         };
-        let pairs = old[start..].iter().zip(&new[at..]).take(budget);
-        let bytes = pairs.take_while(|(old, new)| old == new).count();
+        // The match may have begun before the block that the index has.
+        let earlier = old[..found].iter().rev().zip(new[added_start..at].iter().rev());
+        let back = earlier.take_while(|(old, new)| old == new).count();
+        let start = found - back;
+        at -= back;
+        let bytes = common_bytes(&old[start..], &new[at..]).min(budget);
         add_step(std::mem::replace(&mut copied, start..start + bytes), &new[added_start..at]);
-        (added_start, at, budget) = (at + bytes, at + bytes, budget - bytes);
+        at += bytes;
+        added_start = at;
+        budget -= bytes;
     }
     add_step(copied, &new[added_start..]);
     patch.bytes
@@ -86,6 +136,21 @@ mod tests {
             assert_eq!(apply(&old, &patch), Ok(new), "seed {seed}");
             assert!(values < 255 || patch.len() < 600, "seed {seed}: {} bytes", patch.len());
         }
+    }
+
+    #[test]
+    fn patch_of_a_large_row_is_as_short_as_the_changes() {
+        let mut old = vec![0; 4 << 20];
+        fastrand::Rng::with_seed(1).fill(&mut old);
+        let mut new = old.clone();
+        for number in 1..=20 {
+            new.drain(number * 100_000..number * 100_000 + 48);
+        }
+
+        let patch = diff(&old, &new);
+
+        assert!(apply(&old, &patch) == Ok(new));
+        assert!(patch.len() < 20 * 48, "{} bytes", patch.len());
     }
 
     #[test]
