@@ -25,7 +25,8 @@ use palisade_engine::{
 };
 use palisade_engine_format::rules::Rules;
 use palisade_engine_io::simulated::{
-    PowerLoss, SimulatedMachine, SimulatedNetwork, SimulatedRuntime, SimulatedStorage,
+    PowerLoss, SimulatedClockKind, SimulatedMachine, SimulatedNetwork, SimulatedRuntime,
+    SimulatedStorage,
 };
 
 use crate::workload::batch;
@@ -180,6 +181,13 @@ impl Cluster {
     pub async fn until(&self, is_true: impl Fn() -> bool) {
         while !is_true() {
             self.sleep(Duration::from_millis(1)).await;
+        }
+    }
+
+    /// Steps the wall clock of every node forward.
+    pub fn skip_wall_time(&self, duration: Duration) {
+        for node in &self.nodes {
+            node.machine.clock().jump(SimulatedClockKind::Wall, duration);
         }
     }
 

@@ -57,8 +57,8 @@ pub struct AppendOptions {
     /// Set this when the batch has never been sent before.
     ///
     /// The log then never takes the batch for a retry, and rejects it if its sequence number is in
-    /// use. A log that has evicted producers also needs this on a producer's first batch, because
-    /// it cannot tell a new producer from an evicted one that retries.
+    /// use. A log that has forgotten idle producers also needs this on a producer's first batch,
+    /// because it cannot tell a new producer from a forgotten one that retries.
     pub is_first_try: bool,
 }
 
@@ -67,12 +67,12 @@ pub struct AppendOptions {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Sequences {
-    /// Sequence numbers count batches, and an unknown producer must start at 0.
+    /// Sequence numbers count batches, and start at 0 in each producer epoch.
     #[default]
     CountBatches,
-    /// Kafka's rules: a batch has the sequence number of its first record, numbers wrap to 0 at
-    /// 2^31, and an unknown producer may start anywhere. A retry after the producer was evicted is
-    /// therefore appended again.
+    /// Kafka's rules: a batch has the sequence number of its first record, and numbers start at 0
+    /// and wrap to 0 at 2^31. A first batch needs no `is_first_try`, so its sender must stop
+    /// retrying within 15 minutes, after which the log may forget an idle producer.
     CountRecords,
 }
 
@@ -109,4 +109,10 @@ pub enum TransactionTerms {
 impl AppendTerms {
     /// Stamps a batch with the current time.
     pub const NOW: WallTime = WallTime(u64::MAX);
+
+    /// Returns whether the batch holds records of a transaction.
+    #[inline]
+    pub(crate) fn is_transactional(&self) -> bool {
+        matches!(self.transaction, Some(TransactionTerms::Data { .. }))
+    }
 }

@@ -2,9 +2,12 @@
 //!
 //! The sequencer does no I/O and does not know where the bytes of an entry are stored.
 
+#[cfg(test)]
+mod producer_tests;
+
 use palisade_engine_format::epoch_history::EpochHistory;
 use palisade_engine_format::id::{Epoch, Offset};
-use palisade_engine_format::producers::{Producers, Verdict};
+use palisade_engine_format::producers::{Producers, Verdict, has_open_transaction};
 use palisade_engine_format::transaction::{Role, Spans};
 use palisade_engine_format::{
     BatchHeader, BatchKind, BatchStamp, LogPoint, ProducerEntry, WallTime, Watermarks,
@@ -38,6 +41,7 @@ pub struct SavedEpochs(EpochHistory, Epoch, Epoch);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SequenceError {
     ProducerForgotten { below: Offset },
+    TooManyProducers,
     SequenceReused { sequence: u64, records: u32 },
     OutOfOrder { expected: u64, got: u64 },
     ProducerFenced { epoch: u32 },
@@ -97,9 +101,8 @@ impl Sequencer {
         &mut self,
         change: impl FnOnce(&mut TransactionTable) -> T,
     ) -> Option<T> {
-        let table = self.transactions.as_mut()?;
-        let result = change(table);
-        table.commit(self.watermarks.committed);
+        let result = change(self.transactions.as_mut()?);
+        self.apply_committed();
         Some(result)
     }
 
@@ -131,27 +134,29 @@ impl Sequencer {
         LogPoint::new(self.committed_epoch, self.watermarks.committed)
     }
 
-    /// Checks the producer and the expected offset of a batch. Returns the earlier attempt if the
-    /// batch is a retry that the log already has.
+    /// Checks the producer and the expected offset of a batch that would be appended at `now`.
+    /// Returns the earlier attempt if the batch is a retry that the log already has.
     #[inline]
     pub fn check_batch(
         &self,
         records: u32,
-        AppendTerms { options, sequences, .. }: &AppendTerms,
+        terms: &AppendTerms,
+        now: WallTime,
     ) -> Result<Option<ProducerEntry>, SequenceError> {
+        let options = &terms.options;
         let got = options.producer.sequence;
-        let verdict = match sequences {
+        if terms.is_transactional() && (options.producer.id == 0 || u32::try_from(got).is_err()) {
+            return Err(SequenceError::NoTransactionalProducer);
+        }
+        if self.producers.is_unknown(options.producer.id) {
+            self.check_unknown_producer(terms, now)?;
+        }
+        let verdict = match terms.sequences {
             Sequences::CountBatches => self.producers.judge(options.producer),
             Sequences::CountRecords => self.producers.judge_by_records(options.producer),
         };
         match verdict {
-            Verdict::New if *sequences == Sequences::CountRecords => {}
-            Verdict::New => {
-                let forgotten = self.producers.may_have_forgotten(options.producer);
-                if let Some(below) = forgotten.filter(|_| !options.is_first_try) {
-                    return Err(SequenceError::ProducerForgotten { below });
-                }
-            }
+            Verdict::New => {}
             // A batch that was never sent cannot be in the log, so another sender has its sequence.
             Verdict::Repeated(first) if first.records != records || options.is_first_try => {
                 let sequence = first.producer.sequence;
@@ -177,7 +182,36 @@ impl Sequencer {
         Ok(None)
     }
 
-    /// Checks a batch of a transaction, and returns its role.
+    /// Refuses a producer that the table lacks, if the table is full or may have forgotten it.
+    fn check_unknown_producer(
+        &self,
+        terms: &AppendTerms,
+        now: WallTime,
+    ) -> Result<(), SequenceError> {
+        let spans = self.transactions().map(TransactionTable::spans);
+        if !self.producers.has_room(now, spans) {
+            return Err(SequenceError::TooManyProducers);
+        }
+        let Some(below) = self.producers.forgotten_below() else { return Ok(()) };
+        let AppendOptions { producer, is_first_try, .. } = terms.options;
+        let counts_records = terms.sequences == Sequences::CountRecords;
+        let is_in_doubt = if producer.sequence > 0 {
+            // Otherwise the answer is a gap, after which such a producer begins a new epoch.
+            counts_records
+        } else if is_first_try {
+            false
+        } else if terms.is_transactional() {
+            // Only release 0.4.0 forgets a producer during its transaction.
+            has_open_transaction(spans, producer.id)
+        } else {
+            // Kafka's clients cannot declare a first try, but they stop retrying in time.
+            !counts_records
+        };
+        if is_in_doubt { Err(SequenceError::ProducerForgotten { below }) } else { Ok(()) }
+    }
+
+    /// Checks a batch of a transaction that passed [`check_batch`](Self::check_batch), and returns
+    /// its role.
     ///
     /// # Panics
     ///
@@ -187,13 +221,8 @@ impl Sequencer {
         terms: TransactionTerms,
         options: &AppendOptions,
     ) -> Result<Role, SequenceError> {
-        let producer = options.producer;
-        let is_data = matches!(terms, TransactionTerms::Data { .. });
-        if is_data && (producer.id == 0 || u32::try_from(producer.sequence).is_err()) {
-            return Err(SequenceError::NoTransactionalProducer);
-        }
         let table = self.transactions().expect("a ticket has prepared the log");
-        table.check(terms, producer.id, self.watermarks.log_end)
+        table.check(terms, options.producer.id, self.watermarks.log_end)
     }
 
     /// Records the role of the last batch, which starts at `base_offset`.
@@ -283,9 +312,42 @@ impl Sequencer {
         assert!(point.epoch <= self.durable_epoch, "a committed entry is durable");
         self.watermarks.commit(point.end);
         self.committed_epoch = self.committed_epoch.max(point.epoch);
-        self.producers.settle(self.watermarks.committed);
+        self.apply_committed();
+    }
+
+    /// Brings the tables of producers and transactions up to the committed offset.
+    ///
+    /// Replicas commit in different steps. They still forget the same producers, because each does
+    /// so before every batch, at that batch's time.
+    #[inline]
+    fn apply_committed(&mut self) {
+        let Watermarks { committed, log_end, .. } = self.watermarks;
+        while let Some(next) = self.producers.next_to_settle(committed) {
+            self.forget_idle_producers(next.base_offset, next.append_time);
+            self.producers.settle(next.base_offset);
+        }
         if let Some(table) = &mut self.transactions {
-            table.commit(self.watermarks.committed);
+            table.commit(committed);
+        }
+        if committed == log_end {
+            self.forget_idle_producers(committed, self.last_time);
+        }
+    }
+
+    /// Forgets the producers that are idle when the log ends at `end`, at the time `now`. During a
+    /// replay it is unknown which have an open transaction, so all stay until its end.
+    #[inline]
+    fn forget_idle_producers(&mut self, end: Offset, now: WallTime) {
+        if !self.producers.is_crowded() {
+            return;
+        }
+        match &mut self.transactions {
+            None => self.producers.forget_idle(now, None),
+            Some(table) if table.unreplayed().is_some() => {}
+            Some(table) => {
+                table.commit(end);
+                self.producers.forget_idle(now, Some(table.spans()));
+            }
         }
     }
 
@@ -337,7 +399,7 @@ impl Sequencer {
 
     /// Drops the records from `to` on; `last` is as in [`truncate_epochs`](Self::truncate_epochs).
     ///
-    /// Committed batches may have evicted others from the producer table, so a truncation below the
+    /// Committed batches may have displaced others from the producer table, so a truncation below the
     /// committed offset replaces the table with `rebuilt()`.
     pub fn truncate(
         &mut self,
@@ -432,19 +494,23 @@ mod tests {
         let mut sequencer = two_terms();
         sequencer.assign(epoch(2), 3, &options(0), WallTime(1));
 
-        let first = sequencer.check_batch(3, &terms(options(0))).unwrap().unwrap();
+        let first = sequencer.check_batch(3, &terms(options(0)), WallTime(1)).unwrap().unwrap();
 
         assert_eq!(first.base_offset, Offset(20));
         assert!(matches!(
-            sequencer.check_batch(4, &terms(options(0))),
+            sequencer.check_batch(4, &terms(options(0)), WallTime(1)),
             Err(SequenceError::SequenceReused { .. })
         ));
         assert!(matches!(
-            sequencer.check_batch(3, &terms(AppendOptions { is_first_try: true, ..options(0) })),
+            sequencer.check_batch(
+                3,
+                &terms(AppendOptions { is_first_try: true, ..options(0) }),
+                WallTime(1)
+            ),
             Err(SequenceError::SequenceReused { .. })
         ));
         assert!(matches!(
-            sequencer.check_batch(1, &terms(options(2))),
+            sequencer.check_batch(1, &terms(options(2)), WallTime(1)),
             Err(SequenceError::OutOfOrder { expected: 1, .. })
         ));
     }

@@ -132,11 +132,12 @@ impl PartitionLog {
         let records = batch.records();
         let bytes = batch.bytes();
         let options = terms.options;
+        let time = self.context.clock.wall().min(terms.append_time_max);
         let checked = reply
             .check_order()
             .and_then(|()| self.check_gate(&state))
             .and_then(|owned| check_epoch(terms.epoch, owned))
-            .and_then(|epoch| Ok((epoch, state.sequencer.check_batch(records, &terms)?)));
+            .and_then(|epoch| Ok((epoch, state.sequencer.check_batch(records, &terms, time)?)));
         let epoch = match checked {
             Ok((epoch, None)) => epoch,
             Ok((_, Some(first))) => {
@@ -155,7 +156,6 @@ impl PartitionLog {
             }
         };
 
-        let time = self.context.clock.wall().min(terms.append_time_max);
         let mut stamp = state.sequencer.assign(epoch, records, &options, time);
         if let Some(role) = role {
             stamp.producer = batch.summary_mut().set_role(role, stamp.producer);

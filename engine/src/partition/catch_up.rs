@@ -237,7 +237,7 @@ impl PartitionLog {
         let replica = leader.replica(sent.member);
         let Some(replica) = replica.filter(|replica| sent.is_current(replica)) else { return };
         let number = replica.begin_reset(to);
-        let producers = state.sequencer.producers().entries_below(to.end);
+        let producers = state.sequencer.producers().entries_for_reset(to.end);
         let body = Body::Reset { number, reset: Reset { to, producers } };
         self.context.connection(sent.member.node).send(self.message(epoch, body));
     }

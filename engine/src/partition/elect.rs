@@ -484,7 +484,8 @@ impl PartitionLog {
                 Some(Err(NoEntries::Trimmed { first: to }))
                     if log.state.borrow().fence.is_confirmed() =>
                 {
-                    let producers = log.state.borrow().sequencer.producers().entries_below(to.end);
+                    let producers =
+                        log.state.borrow().sequencer.producers().entries_for_reset(to.end);
                     Body::Reset { number: 0, reset: Reset { to, producers } }
                 }
                 _ => Body::Unable(Unable::NotThere),

@@ -7,7 +7,7 @@
 //! only each producer's last few batches, so the batches before the truncation point are found by
 //! searching the segments, newest first.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::rc::Rc;
 
@@ -15,10 +15,8 @@ use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::compaction::Marks;
 use palisade_engine_format::entries::Reset;
 use palisade_engine_format::id::{Epoch, Offset};
-use palisade_engine_format::producers::{BATCHES_KEPT, Producers};
-use palisade_engine_format::{
-    LogPoint, Producer, ProducerEntry, StoredBatch, WallTime, Watermarks,
-};
+use palisade_engine_format::producers::{BATCHES_KEPT, Producers, forgotten_entry};
+use palisade_engine_format::{LogPoint, Producer, ProducerEntry, StoredBatch, Watermarks};
 use palisade_engine_store::{
     ChangeError, Drained, LIMIT_RETRY_AFTER, PayloadCheck, ReadError, Truncation,
 };
@@ -111,20 +109,15 @@ impl ProducerSearch {
     }
 
     /// Merges the search results with the table entries that survive the truncation. A producer
-    /// whose earlier batches are trimmed or damaged counts as evicted, so that its first batch is
+    /// whose earlier batches are trimmed or damaged counts as forgotten, so that its first batch is
     /// not appended twice.
     fn finish(self, mut entries: Vec<ProducerEntry>) -> Vec<ProducerEntry> {
-        let is_left = |id: &u64| entries.iter().any(|entry| entry.producer.id == *id);
-        let is_any_lost = self.wanted.iter().any(|(id, wanted)| wanted.is_lost() && !is_left(id));
+        let left: BTreeSet<_> = entries.iter().map(|entry| entry.producer.id).collect();
+        let is_any_lost =
+            self.wanted.iter().any(|(id, wanted)| wanted.is_lost() && !left.contains(id));
         entries.extend(self.wanted.into_values().flat_map(|wanted| wanted.found));
         if is_any_lost {
-            entries.push(ProducerEntry {
-                producer: Producer::default(),
-                base_offset: self.to,
-                records: 0,
-                append_time: WallTime::UNKNOWN,
-                epoch: Epoch::NONE,
-            });
+            entries.push(forgotten_entry(self.to));
         }
         entries.sort_by_key(|entry| entry.base_offset);
         entries
@@ -207,7 +200,7 @@ impl PartitionLog {
             if at.end == log_end {
                 return self.drop_markers(&drained, at.end, Some(at)).await;
             }
-            // Uncommitted batches never evict entries from the producer table, so no search is
+            // Uncommitted batches never displace entries of the producer table, so no search is
             // needed.
             let producers = self.state.borrow().sequencer.producers().entries_below(at.end);
             self.drop_suffix(&drained, at.end, Some(at), &producers).await?;

@@ -265,7 +265,6 @@ impl Transaction<'_> {
             |it: &&Partition| Participant::new(it.id(), it.name().stream.clone(), false);
         let id = self.join(new.iter().map(participant).collect()).await?;
         for (partition, ticket) in new.into_iter().zip(tickets) {
-            // These rules let a producer go on after the partition has evicted it.
             let handle = ticket.for_transaction(id.number).with_sequences(Sequences::CountRecords);
             self.writers
                 .insert(partition.id(), Writer { appender: handle.appender(), sequence: 0 });

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use palisade_engine_format::BATCH_BYTES_MAX;
+use palisade_engine_format::producers::PRODUCERS_MAX;
 
 /// The sequential readers of one partition that get read-ahead at the same time.
 pub(crate) const SEQUENTIAL_READERS_MAX: usize = 8;
@@ -66,9 +67,11 @@ pub struct ShardLimits {
     /// work. Buffered appends wait for rolls and checkpoints, so they must not use up the memory
     /// that those need. Default: 16.
     pub background_share: usize,
-    /// The most producers per partition whose last batches are remembered for deduplication. Beyond
-    /// it, the longest-idle producer is evicted. 0 turns deduplication off. Default: 2,048,
-    /// which is a [memory budget](Self::with_producer_bytes) of 2 MiB.
+    /// The most producers per partition whose last batches are remembered for deduplication. Each
+    /// stays for 15 minutes after its last batch, and while it has an open transaction; the 2,048
+    /// most recent ones stay for good. At the limit, new producers get `TooManyProducers`. 0 turns
+    /// deduplication off. Default and maximum: 131,072, which is a
+    /// [memory budget](Self::with_producer_bytes) of 128 MiB.
     pub producers_max: usize,
     /// The most reads that are waiting for new records. A `Reader` or a subscription waits even
     /// beyond it, because it has only one read at a time. Default: 16,384.
@@ -81,18 +84,15 @@ pub struct ShardLimits {
 /// The most memory that one producer takes in a partition's table.
 const PRODUCER_BYTES: usize = 1 << 10;
 
-const PRODUCER_TABLE_BYTES_DEFAULT: usize = 2 << 20;
-
-/// A larger table would not fit into the message that resets a replica.
-const PRODUCER_TABLE_BYTES_MAX: usize = 32 << 20;
-
 impl ShardLimits {
     /// Sizes each partition's producer table by the memory that it may grow to: from 1 KiB, which
-    /// holds one producer, to 32 MiB. Give all replicas the same budget.
+    /// holds one producer, to 128 MiB. Give all replicas the same budget.
     #[must_use]
     pub fn with_producer_bytes(self, table_bytes: usize) -> ShardLimits {
-        let table_bytes = table_bytes.clamp(PRODUCER_BYTES, PRODUCER_TABLE_BYTES_MAX);
-        ShardLimits { producers_max: table_bytes / PRODUCER_BYTES, ..self }
+        ShardLimits {
+            producers_max: (table_bytes / PRODUCER_BYTES).clamp(1, PRODUCERS_MAX),
+            ..self
+        }
     }
 }
 
@@ -116,7 +116,7 @@ impl Default for ShardLimits {
             lent_percent_max: 60,
             reserved_percent_max: 25,
             background_share: 16,
-            producers_max: PRODUCER_TABLE_BYTES_DEFAULT / PRODUCER_BYTES,
+            producers_max: PRODUCERS_MAX,
             readers_waiting_max: 16_384,
             open_segments_max: SEQUENTIAL_READERS_MAX,
         }

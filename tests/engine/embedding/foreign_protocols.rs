@@ -1,11 +1,14 @@
 //! What another protocol needs: opaque batches, Kafka's sequence rules, and search by timestamp.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use palisade_engine::error::AppendError;
 use palisade_engine::{
     AppendOptions, Compression, Offset, Partition, Producer, Read, Record, RecordBatch, Sequences,
     WallTime,
 };
+use palisade_engine_io::simulated::SimulatedClockKind::Wall;
 use palisade_tests::world::name;
 use palisade_tests::{RealWorld, SimulatedWorld, World};
 
@@ -63,14 +66,24 @@ fn opaque_batches_and_their_producers_are_recovered() {
 }
 
 #[test]
-fn sequences_count_records_wrap_and_start_anywhere() {
+fn sequences_count_records_start_at_zero_and_wrap() {
     let world = SimulatedWorld::new(2);
     let log = world.partition(&world.open()).with_sequences(Sequences::CountRecords);
     let last = (1 << 31) - 1;
     world.run(async {
-        assert_eq!(send(&log, (1, 3, last - 1), 5).await.expect("an unknown producer"), 0);
-        assert_eq!(send(&log, (1, 3, 3), 2).await.expect("the sequence has wrapped"), 5);
-        assert_eq!(send(&log, (1, 3, last - 1), 5).await.expect("a retry"), 0);
+        let overtaking = send(&log, (1, 3, 2), 5).await;
+        assert!(matches!(overtaking, Err(AppendError::OutOfOrder { expected: 0, .. })));
+        let step = 1 << 20;
+        let batches = (0..last - 1).step_by(step).map(|sequence| {
+            let records = u32::try_from((last - 1 - sequence).min(step as u64));
+            send(&log, (1, 3, sequence), records.expect("it is one step"))
+        });
+        for batch in batches {
+            batch.await.expect("the next batch");
+        }
+        assert_eq!(send(&log, (1, 3, last - 1), 5).await.expect("the next batch"), last - 1);
+        assert_eq!(send(&log, (1, 3, 3), 2).await.expect("the sequence has wrapped"), last + 4);
+        assert_eq!(send(&log, (1, 3, last - 1), 5).await.expect("a retry"), last - 1);
         let refusals = [(3, 6), (3, last - 9), (4, 5), (2, 5)];
         for ((epoch, sequence), expected) in
             refusals.into_iter().zip([Some(5), Some(5), Some(0), None])
@@ -86,14 +99,14 @@ fn sequences_count_records_wrap_and_start_anywhere() {
         for sequence in 5..10 {
             send(&log, (1, 3, sequence), 1).await.expect("the next batch");
         }
-        let old = send(&log, (1, 3, last - 1), 5).await;
+        let old = send(&log, (1, 3, 3), 2).await;
         assert!(matches!(old, Err(AppendError::AlreadyAppended { .. })), "{old:?}");
     });
 }
 
-/// The default budget is 2 MiB. The arena is as small as it can be, and the table must still fit.
+/// The arena is as small as it can be, and the table must still fit.
 #[test]
-fn producer_table_holds_what_its_budget_allows_across_a_restart() {
+fn crowd_of_producers_is_remembered_across_a_restart_until_it_is_idle() {
     let world = SimulatedWorld::new(3);
     let open = || {
         world
@@ -103,7 +116,7 @@ fn producer_table_holds_what_its_budget_allows_across_a_restart() {
     let engine = open();
     let log = world.partition(&engine).with_sequences(Sequences::CountRecords);
     world.run(async {
-        for id in 1..=2_049 {
+        for id in 1..=2_100 {
             let batches = (0..5).map(|sequence| send(&log, (id, 0, sequence), 1));
             futures_util::future::try_join_all(batches).await.expect("no fault occurs");
         }
@@ -112,8 +125,15 @@ fn producer_table_holds_what_its_budget_allows_across_a_restart() {
 
     let log = world.partition(&open()).with_sequences(Sequences::CountRecords);
 
-    assert_eq!(world.run(send(&log, (2, 0, 0), 1)).expect("it is remembered"), 5);
-    assert_eq!(world.run(send(&log, (1, 0, 0), 1)).expect("it was evicted"), 5 * 2_049);
+    assert_eq!(world.run(send(&log, (1, 0, 0), 1)).expect("it is remembered"), 0);
+
+    world.machine().clock().jump(Wall, Duration::from_mins(16));
+    world.run(send(&log, (2_100, 0, 5), 1)).expect("the next batch");
+
+    assert_eq!(world.run(send(&log, (53, 0, 0), 1)).expect("it is among the last 2,048"), 5 * 52);
+    let unproved = world.run(send(&log, (52, 0, 5), 1));
+    assert!(matches!(unproved, Err(AppendError::ProducerForgotten { .. })), "{unproved:?}");
+    world.run(send(&log, (52, 1, 0), 1)).expect("it has started a new epoch");
 }
 
 fn timed(times: &[u64], compression: Compression) -> RecordBatch {

@@ -189,6 +189,7 @@ fn new_replica_knows_the_producers_of_removed_batches() {
     cluster.run(async {
         for id in [1, 2, 3, 4, 0] {
             append(0, id, true).await.unwrap();
+            cluster.skip_wall_time(Duration::from_mins(16));
         }
         cluster.replica(0).compact().await.unwrap();
         cluster.sleep(SETTLE).await;

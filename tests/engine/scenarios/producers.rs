@@ -1,11 +1,15 @@
 //! L19, L20 for producers: a retried batch is appended once and gets the original response,
 //! whatever happened in between.
 
+use std::time::Duration;
+
 use futures_util::future::join_all;
 use palisade_engine::error::AppendError;
+use palisade_engine::transactions::{Decision, TransactionId};
 use palisade_engine::{
     AppendOptions, Appended, BATCHES_KEPT, Durability, Offset, Partition, Producer, RecordBatch,
 };
+use palisade_engine_io::simulated::SimulatedClockKind::Wall;
 use palisade_tests::{Crash, RealWorld, SimulatedWorld, World, read_log};
 
 use crate::TARGET;
@@ -159,10 +163,67 @@ async fn first_of(log: &Partition, id: u64, is_first_try: bool) -> Result<Append
     log.append(record(id), options).await
 }
 
-/// There are more producers than the table holds. Only an evicted producer knows whether it has
+fn outlast_retries(world: &SimulatedWorld) {
+    world.machine().clock().jump(Wall, Duration::from_mins(16));
+}
+
+#[test]
+fn new_producer_waits_while_all_others_may_still_retry() {
+    let world = SimulatedWorld::new(87);
+    let engine = world.open_as(|config| config.limits.producers_max = 2).expect("it opens");
+    let log = world.partition(&engine);
+    world.run(async {
+        for id in 1..=2 {
+            first_of(&log, id, true).await.expect("the table has room");
+        }
+
+        let refused = first_of(&log, 3, true).await;
+
+        assert!(matches!(refused, Err(AppendError::TooManyProducers)), "{refused:?}");
+        assert_eq!(first_of(&log, 1, false).await.expect("it is known").base_offset, Offset(0));
+        outlast_retries(&world);
+        assert_eq!(first_of(&log, 3, true).await.expect("two are idle").base_offset, Offset(2));
+    });
+    world.close(engine);
+}
+
+#[test]
+fn producer_of_an_open_transaction_outlasts_any_crowd_and_a_crash() {
+    let world = SimulatedWorld::new(88);
+    let open = || world.open_as(|config| config.limits.producers_max = 2).expect("it opens");
+    let pay = async |log: &Partition| {
+        let writer = log.ticket().await.expect("no fault occurs").for_transaction(1);
+        first_of(&writer, 1, false).await.expect("it is in sequence").base_offset
+    };
+    let crowd = async |log: &Partition, ids: std::ops::Range<u64>| {
+        for id in ids {
+            outlast_retries(&world);
+            first_of(log, id, true).await.expect("another producer is idle");
+        }
+    };
+    let engine = open();
+    let log = world.partition(&engine);
+    let first = world.run(pay(&log));
+    world.run(crowd(&log, 10..20));
+    drop(log);
+    world.kill(engine);
+    let engine = open();
+    let log = world.partition(&engine);
+    world.run(crowd(&log, 20..30));
+
+    assert_eq!(world.run(pay(&log)), first);
+
+    let ending = log.end_transaction(TransactionId::new(1, 1), Decision::Commit);
+    world.run(ending).expect("no fault occurs");
+    let late = world.run(first_of(&log, 1, false));
+    assert!(matches!(late, Err(AppendError::ProducerForgotten { .. })), "{late:?}");
+    world.close(engine);
+}
+
+/// There are more producers than the table holds. Only a forgotten producer knows whether it has
 /// sent a batch before.
 #[test]
-fn first_batch_of_an_evicted_producer_is_refused_and_not_appended_twice() {
+fn first_batch_of_a_forgotten_producer_is_refused_and_not_appended_twice() {
     let world = SimulatedWorld::new(86);
     let open =
         || world.open_as(|config| config.limits.producers_max = 2).expect("the open succeeds");
@@ -171,6 +232,7 @@ fn first_batch_of_an_evicted_producer_is_refused_and_not_appended_twice() {
     world.run(async {
         for id in 1..=3 {
             first_of(&log, id, true).await.expect("it is the first attempt");
+            outlast_retries(&world);
         }
     });
     drop(log);

@@ -141,6 +141,23 @@ fn idempotent_retry_is_stored_once_even_after_a_crash() {
 }
 
 #[test]
+fn no_batch_overtakes_a_refused_first_one_on_any_connection() {
+    let broker = Broker::start(&[]);
+    let mut client = broker.connect();
+    client.create("t", 1, &[("max.message.bytes", "1000")]);
+    let from = |sequence, timestamps: &[i64]| {
+        batch(Some(Producer { id: 7, epoch: 0, sequence }), timestamps, 600)
+    };
+    assert_eq!(client.produce("t", 0, from(0, &[1, 2])).error_code, ErrorCode::MESSAGE_TOO_LARGE);
+
+    let second = broker.connect().produce("t", 0, from(2, &[3]));
+
+    assert_eq!(second.error_code, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
+    let retries = [0, 1, 2].map(|sequence| client.produce("t", 0, from(sequence, &[1])));
+    assert_eq!(retries.map(|response| response.base_offset), [0, 1, 2]);
+}
+
+#[test]
 fn offsets_are_found_by_the_time_of_each_record() {
     let broker = Broker::start(&[]);
     let mut client = broker.connect();

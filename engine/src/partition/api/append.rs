@@ -95,8 +95,8 @@ pub enum AppendError {
     /// The producer skipped a sequence number. Send the missing batches first.
     ///
     /// If `expected` is 0, the log does not know this producer or this producer epoch, perhaps
-    /// because the producer was evicted. Start a new producer epoch and resend the unacknowledged
-    /// batches from sequence 0.
+    /// because it has forgotten an idle producer. Start a new producer epoch and resend the
+    /// unacknowledged batches from sequence 0.
     #[error("expected producer sequence {expected}, but got {got}")]
     OutOfOrder {
         /// The next sequence number that the log accepts.
@@ -130,19 +130,28 @@ pub enum AppendError {
         /// The number of records in the earlier batch.
         records: u32,
     },
-    /// The log has evicted producers, perhaps this one, because more than
-    /// [`producers_max`](palisade_engine_store::ShardLimits::producers_max) have appended.
+    /// The log has forgotten [idle producers](palisade_engine_store::ShardLimits::producers_max),
+    /// perhaps this one, so it cannot tell whether the batch is next.
     ///
     /// This attempt was not appended, but an earlier one may have been. If the batch was never sent
-    /// before, set [`is_first_try`](crate::AppendOptions::is_first_try).
+    /// before, make it the first of a new producer epoch, and set
+    /// [`is_first_try`](crate::AppendOptions::is_first_try).
     #[error(
         "the log has evicted producers that appended below offset {below}, so this batch may be a \
          duplicate"
     )]
     ProducerForgotten {
-        /// All batches of evicted producers are below this offset.
+        /// All batches of forgotten producers are below this offset.
         below: Offset,
     },
+    /// The producer is new, and the partition already has
+    /// [`producers_max`](palisade_engine_store::ShardLimits::producers_max) that may still retry.
+    /// Retry later: there is room once one of them has been idle for 15 minutes.
+    #[error(
+        "the partition has too many recent producers, so a new one must wait until another has \
+         been idle for 15 minutes; let each producer send more batches"
+    )]
+    TooManyProducers,
     /// The batch's transaction has ended in this partition, or its
     /// [ticket](crate::transactions::Ticket) is too old to tell. Ask the coordinator again, with a
     /// new ticket.
@@ -231,6 +240,7 @@ impl From<SequenceError> for AppendError {
     fn from(error: SequenceError) -> AppendError {
         match error {
             SequenceError::ProducerForgotten { below } => Self::ProducerForgotten { below },
+            SequenceError::TooManyProducers => Self::TooManyProducers,
             SequenceError::SequenceReused { sequence, records } => {
                 Self::SequenceReused { sequence, records }
             }

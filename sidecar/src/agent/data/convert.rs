@@ -91,7 +91,9 @@ pub(crate) fn append_error(error: AppendError) -> DataError {
         AppendError::NoTransactionalProducer | AppendError::HoldsState => {
             DataError::Invalid { reason: error.to_string() }
         }
-        AppendError::TransactionsOff => DataError::Unavailable { reason: error.to_string() },
+        AppendError::TransactionsOff | AppendError::TooManyProducers => {
+            DataError::Unavailable { reason: error.to_string() }
+        }
         _ => DataError::Unknown,
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use palisade_engine::error::AppendError;
 use palisade_engine::transactions::Session;
+use palisade_engine::transactions::coordinator::Joining;
 use palisade_engine::{
     AppendOptions, AppendQueue, Appended, Appender, Durability, Partition, Producer, RecordBatch,
     Sequences, ShardIndex, WallTime,
@@ -82,9 +83,6 @@ const TIMEOUT_MIN: Duration = Duration::from_millis(100);
 /// The most bad records that one response names. A small compressed batch may have millions.
 const NAMED_RECORDS_MAX: usize = 16_384;
 
-/// How long after a producer's first batch the others may still have been sent behind it.
-const PIPELINE_TIME: Duration = Duration::from_secs(1);
-
 /// The ordered writers of one connection, by topic and partition.
 #[derive(Default)]
 pub(super) struct Writers {
@@ -92,13 +90,9 @@ pub(super) struct Writers {
     tickets: Tickets,
 }
 
-#[derive(Default)]
 struct Writer {
-    appender: Option<(Partition, Appender)>,
-    /// The [ticket](Target::ticket) of the appender.
-    ticket: Option<u64>,
-    /// The producer that has last sent sequence number 0, and the time.
-    first_batch: Option<(u64, Duration)>,
+    target: Target,
+    appender: Appender,
 }
 
 /// What a request asks of each of its appends.
@@ -123,6 +117,7 @@ struct Submitted {
     /// The number of batches that the request has submitted before this one.
     token: usize,
     log_append_time_ms: i64,
+    is_transactional: bool,
 }
 
 type TopicAppends = (String, Vec<(i32, Result<Submitted, Refusal>)>);
@@ -186,8 +181,8 @@ impl Writers {
                             })
                         }
                     });
-                    let writer = self.writer(data.name.clone(), index, cluster.now());
-                    let submitting = writer.submit(&mut queue, target, checked, cluster.now());
+                    let key = (data.name.clone(), index);
+                    let submitting = self.submit(key, &mut queue, target?, checked);
                     Ok(shard.within(timeout, submitting).await.ok_or_else(timed_out)??)
                 };
                 let result: Result<_, Refusal> = submitting.await;
@@ -199,69 +194,37 @@ impl Writers {
         Produce { terms, topics, queue }
     }
 
-    fn writer(&mut self, topic: String, index: i32, now: Duration) -> &mut Writer {
-        let key = (topic, index);
-        let writers = &mut self.by_partition;
-        if writers.len() == writers.capacity() && !writers.contains_key(&key) {
-            let is_open = |(partition, _): &(Partition, _)| !partition.is_closed();
-            writers.retain(|_, it| {
-                it.appender.as_ref().is_some_and(is_open) || it.opener(now).is_some()
-            });
-        }
-        writers.entry(key).or_default()
-    }
-}
-
-impl Writer {
-    /// Returns the producer whose first batch was sent a moment ago.
-    fn opener(&self, now: Duration) -> Option<u64> {
-        self.first_batch.filter(|(_, at)| now < *at + PIPELINE_TIME).map(|(producer, _)| producer)
-    }
-
     async fn submit(
         &mut self,
+        key: (String, i32),
         queue: &mut AppendQueue,
-        target: Result<Target, Failure>,
-        Checked { batch, options, log_append_time_ms, .. }: Checked,
-        now: Duration,
+        target: Target,
+        Checked { batch, options, log_append_time_ms, session }: Checked,
     ) -> Result<Submitted, Failure> {
-        let Producer { id, sequence, .. } = options.producer;
-        if id != 0 && sequence == 0 {
-            self.first_batch = Some((id, now));
-        }
-        let mut previous = self.appender.take();
-        let Target { partition, ticket } = target?;
-        let new_appender = || partition.clone().with_sequences(Sequences::CountRecords).appender();
-        if std::mem::replace(&mut self.ticket, ticket) != ticket
-            && let Some((known, mut appender)) = previous.take()
-            && appender.flush().await.is_ok()
-        {
-            // The next transaction continues an order that has not failed.
-            previous = Some((known, new_appender()));
-        }
+        let partition = target.partition.clone();
         if options.durability == Durability::Committed && partition.lacks_quorum() {
             return Err(ErrorCode::NOT_ENOUGH_REPLICAS.because("too few replicas are reachable"));
         }
         let token = queue.len();
-        if let Some((_, mut appender)) = previous.filter(|(it, _)| it.id() == partition.id())
-            && queue
-                .append_in_order(token as u64, &mut appender, batch.clone(), options)
-                .await
-                .is_ok()
+        let is_transactional = session.is_some();
+        let submitted = Submitted { partition, token, log_append_time_ms, is_transactional };
+        let writers = &mut self.by_partition;
+        if let Some(Writer { target: known, appender }) = writers.get_mut(&key)
+            && (known.partition.id(), known.ticket) == (target.partition.id(), target.ticket)
+            && queue.append_in_order(token as u64, appender, batch.clone(), options).await.is_ok()
         {
-            self.appender = Some((partition.clone(), appender));
-            return Ok(Submitted { partition, token, log_append_time_ms });
+            return Ok(submitted);
         }
-        // The log lets an unknown producer start at any sequence number. If its first batch has
-        // failed, the batches behind it must fail too, or the retry would count as out of order.
-        if sequence != 0 && self.opener(now) == Some(id) {
-            return Err(append_failed(AppendError::EarlierFailed));
+        // An appender ends with its first failure. The log then decides which batch is next.
+        let mut appender =
+            target.partition.clone().with_sequences(Sequences::CountRecords).appender();
+        let appending = queue.append_in_order(token as u64, &mut appender, batch, options);
+        appending.await.map_err(append_failed)?;
+        if writers.len() == writers.capacity() && !writers.contains_key(&key) {
+            writers.retain(|_, writer| !writer.target.partition.is_closed());
         }
-        let mut appender = new_appender();
-        let submitted = queue.append_in_order(token as u64, &mut appender, batch, options).await;
-        submitted.map_err(append_failed)?;
-        self.appender = Some((partition.clone(), appender));
-        Ok(Submitted { partition, token, log_append_time_ms })
+        writers.insert(key, Writer { target, appender });
+        Ok(submitted)
     }
 }
 
@@ -395,8 +358,10 @@ impl Produce {
         for (token, result) in self.queue.take() {
             results[usize::try_from(token).expect("it was a count")] = Some(result);
         }
+        let version = self.terms.version;
         let mut respond = |(index, submitted): (i32, Result<Submitted, Refusal>)| {
-            let result = submitted.and_then(|it| Ok(it.response(results[it.token].take())?));
+            let result = submitted
+                .and_then(|batch| Ok(batch.response(results[batch.token].take(), version)?));
             PartitionProduceResponse { index, ..result.unwrap_or_else(refused) }
         };
         let respond = |(name, appends): TopicAppends| {
@@ -424,14 +389,28 @@ impl Submitted {
     fn response(
         &self,
         result: Option<Result<Appended, AppendError>>,
+        version: i16,
     ) -> Result<PartitionProduceResponse, Failure> {
-        let appended = result.ok_or_else(timed_out)?;
-        Ok(PartitionProduceResponse {
-            base_offset: appended.map_err(append_failed)?.base_offset.0.cast_signed(),
-            log_append_time_ms: self.log_append_time_ms,
-            log_start_offset: self.partition.watermarks().log_start.0.cast_signed(),
-            ..Default::default()
-        })
+        let log_start_offset = self.partition.watermarks().log_start.0.cast_signed();
+        match result.ok_or_else(timed_out)? {
+            Ok(appended) => Ok(PartitionProduceResponse {
+                base_offset: appended.base_offset.0.cast_signed(),
+                log_append_time_ms: self.log_append_time_ms,
+                log_start_offset,
+                ..Default::default()
+            }),
+            Err(error @ AppendError::ProducerForgotten { .. }) => {
+                // Under KIP-890 each transaction starts at 0, so an earlier batch is missing. Any
+                // other producer may be in order, and librdkafka would then end with that code.
+                if self.is_transactional && joining_of(version) == Joining::Begin {
+                    return Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER.because(error));
+                }
+                // Without the log start, Java's producer would repeat the batch as it is.
+                let refusal = ErrorCode::UNKNOWN_PRODUCER_ID.because(error).into();
+                Ok(PartitionProduceResponse { log_start_offset, ..refused(refusal) })
+            }
+            Err(error) => Err(append_failed(error)),
+        }
     }
 }
 
@@ -460,6 +439,8 @@ fn append_failed(error: AppendError) -> Failure {
         }
         AppendError::AlreadyAppended { .. } => ErrorCode::DUPLICATE_SEQUENCE_NUMBER,
         AppendError::ProducerFenced { .. } => ErrorCode::INVALID_PRODUCER_EPOCH,
+        // Kafka has no such limit. Every client retries this code at the same broker.
+        AppendError::TooManyProducers => ErrorCode::NOT_ENOUGH_REPLICAS,
         AppendError::DiskFull { .. }
         | AppendError::TooFewFiles { .. }
         | AppendError::Stopped { .. }
@@ -476,32 +457,23 @@ mod tests {
 
     use super::*;
 
-    fn batch(sequence: u64) -> Checked {
-        let producer = Producer { id: 7, epoch: 0, sequence };
-        let options = AppendOptions { producer, ..AppendOptions::default() };
-        let batch = RecordBatch::opaque("records".into(), 2).unwrap();
-        Checked { batch, options, log_append_time_ms: -1, session: None }
-    }
-
     #[tokio::test]
-    async fn batches_behind_a_refused_first_one_wait_for_its_retry() {
+    async fn forgotten_producer_gets_the_code_after_which_it_starts_a_new_epoch() {
         let directory = tempfile::tempdir_in(".").unwrap();
         let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open().unwrap();
         let log = engine.open_partition(&"t/0".parse().unwrap()).await.unwrap();
-        let mut writer = Writer::default();
-        let mut queue = AppendQueue::new();
-        let now = Duration::ZERO;
-        let target = || Ok(Target { partition: log.clone(), ticket: None });
-        let not_leader = ErrorCode::NOT_LEADER_OR_FOLLOWER;
+        let answer = |is_transactional, version| {
+            let partition = log.clone();
+            let batch = Submitted { partition, token: 0, log_append_time_ms: -1, is_transactional };
+            let forgotten = AppendError::ProducerForgotten { below: Offset(1) };
+            let response = batch.response(Some(Err(forgotten)), version);
+            let response = response.unwrap_or_else(|failure| refused(failure.into()));
+            (response.error_code, response.log_start_offset)
+        };
 
-        assert!(writer.submit(&mut queue, Err(not_leader.into()), batch(0), now).await.is_err());
-        let second = writer.submit(&mut queue, target(), batch(2), now).await;
-
-        assert_eq!(second.err().map(|failure| failure.code), Some(not_leader));
-        for sequence in [0, 2] {
-            writer.submit(&mut queue, target(), batch(sequence), now).await.unwrap();
-            assert_eq!(queue.next().await.remove(0).1.unwrap().base_offset, Offset(sequence));
-        }
+        assert_eq!(answer(false, 12), (ErrorCode::UNKNOWN_PRODUCER_ID, 0));
+        assert_eq!(answer(true, 11), (ErrorCode::UNKNOWN_PRODUCER_ID, 0));
+        assert_eq!(answer(true, 12), (ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER, -1));
         engine.close().await.unwrap();
     }
 }
