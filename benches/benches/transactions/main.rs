@@ -8,6 +8,7 @@
 #![expect(clippy::cast_precision_loss, reason = "the figures are only displayed")]
 
 mod aborts;
+mod crowd;
 mod majority;
 mod standalone;
 
@@ -25,6 +26,7 @@ fn main() {
     let mut table = RatioTable::new("transactions", env!("CARGO_TARGET_TMPDIR"));
     // This comes first, because the allocator would reuse the memory of the others.
     aborts::measure(&mut table);
+    crowd::measure(&mut table);
     standalone::measure(&mut table);
     majority::measure(&mut table);
     table.finish();
