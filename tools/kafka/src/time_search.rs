@@ -43,23 +43,32 @@ impl<'a> TimeSearch<'a> {
         // The engine finds the batch. If the matching records of that one were trimmed, read on.
         if let Some(mut from) = partition.offset_at_timestamp(time).await.map_err(read_failed)? {
             while found.is_none()
-                && let Some(batch) = batch_at(partition, from).await?
+                && let Some(batch) = self.records_from(from).await?
             {
                 let next = batch.next_offset();
                 (found, from) = (self.first_in(batch, from, timestamp).await?, next);
             }
         }
         // Records from Palisade's own clients may have no other time than that of their append.
-        let mut from = partition.offset_at(time).await.map_err(read_failed)?;
-        while found.is_none_or(|(offset, _)| from < offset)
-            && let Some(batch) = batch_at(partition, from).await?
+        let from = partition.offset_at(time).await.map_err(read_failed)?;
+        if found.is_none_or(|(offset, _)| from < offset)
+            && let Some(batch) = self.records_from(from).await?
         {
-            if batch.encoding().layout == RecordLayout::Gap {
-                from = batch.next_offset();
-                continue;
-            }
             let earlier = self.first_in(batch, from, timestamp).await?;
             return Ok(found.into_iter().chain(earlier).min());
+        }
+        Ok(found)
+    }
+
+    /// Returns the first batch from `from` on that is no gap.
+    async fn records_from(&self, from: Offset) -> Result<Option<StoredBatch>, ErrorCode> {
+        let is_gap = |batch: &StoredBatch| batch.encoding().layout == RecordLayout::Gap;
+        let mut found = batch_at(self.partition, from).await?;
+        // Unlike a read of one batch after another, a reader skips aborted records.
+        let mut reader =
+            self.partition.reader(found.as_ref().map_or(from, StoredBatch::next_offset));
+        while found.as_ref().is_some_and(is_gap) {
+            found = reader.next().await.transpose().map_err(read_failed)?;
         }
         Ok(found)
     }

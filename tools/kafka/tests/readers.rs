@@ -133,6 +133,22 @@ fn one_fetch_reads_few_aborted_records_and_skips_many() {
     assert!(offsets.iter().filter(|offset| **offset > 60).count() <= 4, "{offsets:?}");
 }
 
+#[test]
+fn search_by_time_passes_aborted_records() {
+    let (_broker, mut client, mut producer) = start();
+    (0..20).for_each(|_| send(&mut client, &mut producer, 1));
+    end(&mut client, &mut producer, false);
+    wait_for_stable_offset(&mut client, 21);
+    let partitions = vec![p::ListOffsetsPartition { timestamp: 0, ..Default::default() }];
+    let topics = vec![p::ListOffsetsTopic { name: "t".into(), partitions }];
+    let request = p::ListOffsetsRequest { isolation_level: 1, topics, ..Default::default() };
+    assert_eq!(client.call(&request).topics[0].partitions[0].offset, -1);
+
+    send_plain(&mut client);
+
+    assert_eq!(client.call(&request).topics[0].partitions[0].offset, 21);
+}
+
 fn topic_id(client: &mut Client) -> u128 {
     let topics = client.call_in(13, &m::MetadataRequest::default().with_topics(None)).topics;
     topics[0].topic_id.as_u128()
