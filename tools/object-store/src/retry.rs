@@ -1,16 +1,33 @@
-//! Repeats a request that fails or makes no progress, until a deadline.
+//! Repeats a request that fails or makes no progress, unless the server has clearly refused it.
 
 use std::error::Error;
 use std::time::Duration;
 
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
-type Cause = Box<dyn Error + Send + Sync>;
+pub(crate) type Cause = Box<dyn Error + Send + Sync>;
 
 /// An upload gets a further second for this many bytes at its first attempt.
 const USUAL_BYTES_PER_S: u64 = 1 << 20;
 /// The deadline leaves an upload the time that it needs at this rate.
 const SLOWEST_BYTES_PER_S: u64 = 32 << 10;
+/// The pause before an attempt is up to this long at first, and its limit then doubles.
+const PAUSE_FIRST: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(2);
+
+/// S3's error codes for a passing fault of the server, or for an upload that was damaged on its
+/// way. They can come with a status that otherwise means a refusal.
+const TEMPORARY_CODES: [&str; 9] = [
+    "BadDigest",
+    "IncompleteBody",
+    "InternalError",
+    "OperationAborted",
+    "RequestTimeout",
+    "ServiceUnavailable",
+    "SlowDown",
+    "Throttling",
+    "XAmzContentSHA256Mismatch",
+];
 
 /// Limits how long one attempt waits for its next step.
 #[derive(Clone, Copy, Debug)]
@@ -29,12 +46,6 @@ pub(crate) struct Retry {
 }
 
 impl Retry {
-    /// The time for which the S3 client repeats a request by itself. Only the client can tell
-    /// which errors are temporary, and it returns the others sooner than this.
-    pub(crate) fn client_period(self) -> Duration {
-        self.deadline / 8
-    }
-
     /// Returns the first result that is not a temporary error. The limit of a step doubles each
     /// time that it is reached, so that a slow link is not mistaken for a silent one for ever.
     pub(crate) async fn run<T, F: Future<Output = Result<T, Cause>>>(
@@ -45,31 +56,53 @@ impl Retry {
         let at_rate = |bytes_per_s: u64| Duration::from_secs(upload_bytes / bytes_per_s);
         let allowed = self.deadline.saturating_add(at_rate(SLOWEST_BYTES_PER_S));
         let mut patience = self.deadline / 4 + at_rate(USUAL_BYTES_PER_S);
-        let started = Instant::now();
+        let mut pause = PAUSE_FIRST;
+        let mut failing_since = None;
         loop {
             let attempted = Instant::now();
             let error = match attempt(Patience(patience)).await {
                 Ok(value) => return Ok(value),
                 Err(error) => error,
             };
+            // The time in which the first attempt made progress does not count.
+            let progress = attempted.elapsed().saturating_sub(patience);
+            let failing = failing_since.get_or_insert(attempted + progress).elapsed();
             let was_silent = attempted.elapsed() >= patience;
             let limit = if was_silent { allowed } else { self.deadline };
-            if attempted.elapsed() < self.client_period() || started.elapsed() >= limit {
+            if is_refusal(&error.to_string()) || failing >= limit {
                 return Err(error);
             }
             if was_silent {
-                let left = allowed.saturating_sub(started.elapsed());
-                patience = patience.saturating_mul(2).min(left).max(self.deadline / 4);
+                patience = patience.saturating_mul(2).min(limit - failing).max(self.deadline / 4);
+            } else {
+                sleep(pause.mul_f64(0.5 + fastrand::f64() / 2.0).min(limit - failing)).await;
+                pause = PAUSE_MAX.min(2 * pause);
             }
         }
+    }
+}
+
+/// Returns whether the server has understood a request, and would refuse it again.
+///
+/// The types of `object_store` that hold the status and the code are private, so both come from
+/// its message. The tests in `s3.rs` notice if that message changes.
+fn is_refusal(message: &str) -> bool {
+    let between = |start: &str, end: char| message.split_once(start)?.1.split(end).next();
+    // A deletion reports the code for its key in a response whose status is 200.
+    let code = between("<Code>", '<').or_else(|| between("(code: ", ')'));
+    if code.is_some_and(|code| TEMPORARY_CODES.contains(&code)) {
+        return false;
+    }
+    match between("status code: ", ' ').and_then(|status| status.parse::<u16>().ok()) {
+        Some(408 | 409 | 429 | 499) => false,
+        Some(status) => status < 500 || status == 501,
+        None => code.is_some() || message.contains("Received redirect"),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use std::future::pending;
-
-    use tokio::time::sleep;
 
     use super::*;
 
@@ -82,22 +115,21 @@ mod tests {
         server: impl Fn(u64) -> F,
     ) -> (bool, u64) {
         let started = Instant::now();
-        let attempt = async |it: Patience| it.wait(server(started.elapsed().as_secs())).await?;
+        let attempt =
+            async |patience: Patience| patience.wait(server(started.elapsed().as_secs())).await?;
         (RETRY.run(upload_bytes, attempt).await.is_ok(), started.elapsed().as_secs())
     }
 
-    async fn busy() -> Result<(), Cause> {
-        sleep(RETRY.client_period()).await;
-        Err("503".into())
+    fn busy() -> Result<(), Cause> {
+        Err("status code: 503 Service Unavailable".into())
     }
 
     #[tokio::test(start_paused = true)]
     async fn outage_is_waited_out_until_the_deadline() {
-        assert_eq!(
-            run(0, async |at| if at < 50 { busy().await } else { Ok(()) }).await,
-            (true, 52)
-        );
-        assert_eq!(run(16 << 20, async |_| busy().await).await, (false, 60));
+        let (is_done, seconds) = run(0, async |at| if at < 50 { busy() } else { Ok(()) }).await;
+
+        assert!(is_done && (50..=52).contains(&seconds), "{seconds}");
+        assert_eq!(run(16 << 20, async |_| busy()).await, (false, 60));
     }
 
     #[tokio::test(start_paused = true)]
@@ -120,7 +152,21 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn download_that_fails_after_its_deadline_is_repeated() {
+        let started = Instant::now();
+        let attempt = async |_: Patience| {
+            if !started.elapsed().is_zero() {
+                return Ok(());
+            }
+            sleep(2 * RETRY.deadline).await;
+            busy()
+        };
+
+        RETRY.run(0, attempt).await.unwrap();
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn refusal_is_returned_at_once() {
-        assert_eq!(run(0, async |_| Err("403".into())).await, (false, 0));
+        assert_eq!(run(0, async |_| Err("status code: 403 Forbidden".into())).await, (false, 0));
     }
 }
