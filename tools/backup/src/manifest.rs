@@ -89,6 +89,11 @@ impl SavedStream {
         self.partitions.iter().map(|log| log.bytes_from(0)).fold(0, u64::saturating_add)
     }
 
+    /// Returns whether these are not known to be copies of two streams that had the same name.
+    pub(crate) fn is_same_stream(&self, other: &SavedStream) -> bool {
+        self.id.as_ref().zip(other.id.as_ref()).is_none_or(|(own, other)| own == other)
+    }
+
     pub(crate) fn is_compacted(&self) -> bool {
         self.partitions.iter().any(|it| it.settings.compaction.is_some())
     }

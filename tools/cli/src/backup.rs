@@ -91,7 +91,7 @@ pub struct BackupCreateArgs {
 pub struct RestoreArgs {
     #[command(flatten)]
     pub common: BackupCreateArgs,
-    /// The id or number of the backup [default: the one that has the newest copy of every stream].
+    /// The id or number of the backup [default: the newest that has all the streams].
     #[arg(long, value_name = "ID")]
     pub backup: Option<String>,
     /// Take each stream from the newest backup that has it. Consumers may then skip records, and

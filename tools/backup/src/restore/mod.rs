@@ -29,11 +29,11 @@ use crate::repository::Repository;
 use crate::site::{Existing, Target, stream_exists};
 use crate::{LARGE_COPIES_MAX, LOGS_AT_ONCE, Result, Summary, run_all};
 
-/// What to restore. Start from the default, which is the newest copy of every stream.
+/// What to restore. Start from the default, which is the newest backup that has every stream.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct RestoreOptions {
-    /// A backup's id or number. By default, the streams' newest copies must be in one backup.
+    /// A backup's id or number. The default is the newest backup that has all the streams.
     pub backup: Option<String>,
     /// Take each stream from the newest backup that has it. Streams from different backups are not
     /// one cut, so consumers may skip records, and transactions may be torn.

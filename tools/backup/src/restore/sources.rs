@@ -78,7 +78,7 @@ impl Sources {
             return Ok(());
         }
         if !options.mix_backups {
-            return self.require_one(repository, existing, options).await;
+            return self.choose_one(repository, existing, options).await;
         }
         self.follow_marks(repository, existing, options).await?;
         if self.is_mixed() {
@@ -95,10 +95,9 @@ impl Sources {
         BTreeSet::from_iter(self.streams.values().map(|(_, id)| id)).len() > 1
     }
 
-    /// Refuses streams whose newest copies lie in several backups, because an older backup would
-    /// lack records and a mix is no cut. An interrupted restore continues from its backup, even if
-    /// a newer one exists by now.
-    async fn require_one(
+    /// Takes all streams from the newest backup that has them all. An interrupted restore continues
+    /// from its backup, even if a newer one exists by now.
+    async fn choose_one(
         &mut self,
         repository: &Repository,
         existing: &BTreeMap<String, Existing>,
@@ -119,13 +118,16 @@ impl Sources {
             let is_whole = manifest.chosen.is_empty() && manifest.is_complete();
             let copies: BTreeMap<_, _> =
                 manifest.streams.iter().map(|stream| (&stream.name, stream)).collect();
-            let continues = |name: &String| match copies.get(name) {
-                Some(copy) => fits_mark(copy) != Some(false),
+            let serves = |(newest, _): &(SavedStream, String)| match copies.get(&newest.name) {
+                Some(copy) => fits_mark(copy).unwrap_or(is_resumed || copy.is_same_stream(newest)),
                 // The stream may be newer than the interrupted restore's backup.
-                None => is_whole && options.streams.is_empty() && mark_of(name).is_none(),
+                None => {
+                    let is_optional = is_resumed && is_whole && options.streams.is_empty();
+                    is_optional && mark_of(&newest.name).is_none()
+                }
             };
-            if is_resumed && self.streams.keys().all(continues) {
-                self.continue_from(manifest, options);
+            if self.streams.values().all(serves) {
+                self.take_all_from(manifest, is_resumed, options);
                 return Ok(());
             }
             newest_whole = newest_whole.or(is_whole.then_some(id));
@@ -136,19 +138,28 @@ impl Sources {
         }
         let whole = newest_whole.map(|id| format!(" (the newest whole backup is {id})"));
         Err(Refused(format!(
-            "the newest copies of the streams are in different backups; choose one with \
-             --backup{}, or take them all with --mix-backups, after which consumers may skip \
-             records",
+            "no single backup has all of these streams; choose one with --backup{}, or take the \
+             newest copy of each stream with --mix-backups, after which consumers may skip records",
             whole.unwrap_or_default()
         )))
     }
 
-    fn continue_from(&mut self, manifest: Manifest, options: &RestoreOptions) {
+    fn take_all_from(&mut self, manifest: Manifest, is_resumed: bool, options: &RestoreOptions) {
         let Manifest { id, streams, notes, .. } = manifest;
         let newest = std::mem::take(&mut self.streams);
-        self.notes.push(format!(
-            "the restore continues from backup {id}; delete its streams to restore a newer one"
-        ));
+        let newer = newest.iter().filter(|(_, (_, source))| *source != id);
+        let newer = Vec::from_iter(newer.map(|(name, _)| name.as_str())).join(", ");
+        self.notes.push(if is_resumed {
+            format!(
+                "the restore continues from backup {id}; delete its streams to restore a newer one"
+            )
+        } else {
+            format!(
+                "backup {id} is the newest that has all streams, but later backups have newer \
+                 copies of {newer}; --mix-backups takes those, after which consumers may skip \
+                 records"
+            )
+        });
         self.saved_notes = notes_of(&id, &notes).filter(|_| options.streams.is_empty()).collect();
         let wanted = streams.into_iter().filter(|stream| newest.contains_key(&stream.name));
         self.streams = wanted.map(|stream| (stream.name.clone(), (stream, id.clone()))).collect();

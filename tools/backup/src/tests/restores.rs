@@ -51,6 +51,12 @@ async fn streams_come_from_one_backup_or_the_restore_is_refused() {
     let new = Fixture::new();
     let mut options = RestoreOptions::default();
 
+    let summary = it.archive.plan_restore(&new.site, &options).await.unwrap().summary().clone();
+    assert_eq!(Vec::from_iter(summary.sources.values()), [&weekly, &weekly]);
+    assert!(summary.notes[0].contains("newer copies of orders"), "{:?}", summary.notes);
+
+    it.append("late", 1).await;
+    it.archive.create(&it.site, &["late".into()]).await.unwrap();
     let refusal = it.archive.restore(&new.site, &options).await.unwrap_err().to_string();
     assert!(refusal.contains(&weekly) && refusal.contains("--mix-backups"), "{refusal}");
 
