@@ -23,6 +23,7 @@ use super::append_future::Append;
 use super::append_queue::AppendMany;
 use super::appender::Appender;
 use super::mapped::{MappedSegment, map_failed};
+use super::producers::ProducerStatus;
 use super::reader::Reader;
 use super::record_stream::RecordStream;
 use super::reservation::Reservation;
@@ -441,6 +442,16 @@ impl Partition {
     /// replica is [replaying](Self::is_replaying_transactions) committed batches.
     pub async fn open_transactions(&self) -> Result<Vec<OpenTransaction>, ReadError> {
         self.query(Query::OpenTransactions).await
+    }
+
+    /// Returns the producers that this replica remembers, ordered by their ids. A follower answers
+    /// too, and may lag behind its owner.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ReadError::Closed`].
+    pub async fn producers(&self) -> Result<Vec<ProducerStatus>, ReadError> {
+        self.query(Query::ProducerEntries).await.map(ProducerStatus::last_of_each)
     }
 
     /// Reads whole committed batches, starting with the one that contains `read.from`.

@@ -3,10 +3,6 @@
 use std::collections::BTreeMap;
 
 use palisade_engine_format::{Producer, ProducerEntry, WallTime};
-use palisade_engine_store::ReadError;
-
-use super::partition::Partition;
-use crate::shard::Query;
 
 /// The last committed batch of a producer in one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,21 +16,15 @@ pub struct ProducerStatus {
     pub append_time: WallTime,
 }
 
-impl Partition {
-    /// Returns the producers that this replica remembers, ordered by their ids. A follower answers
-    /// too, and may lag behind its owner.
-    ///
-    /// # Errors
-    ///
-    /// Returns [`ReadError::Closed`].
-    pub async fn producers(&self) -> Result<Vec<ProducerStatus>, ReadError> {
+impl ProducerStatus {
+    /// Returns the last batch of each producer, ordered by id. `entries` are in log order.
+    pub(super) fn last_of_each(entries: Vec<ProducerEntry>) -> Vec<ProducerStatus> {
         let mut last = BTreeMap::new();
-        // The entries are in log order, and the one with id 0 stands for no producer.
-        for entry in self.query(Query::ProducerEntries).await? {
-            let ProducerEntry { producer, records, append_time, .. } = entry;
+        for ProducerEntry { producer, records, append_time, .. } in entries {
             last.insert(producer.id, ProducerStatus { producer, records, append_time });
         }
+        // That entry only marks where producers were forgotten.
         last.remove(&0);
-        Ok(last.into_values().collect())
+        last.into_values().collect()
     }
 }
