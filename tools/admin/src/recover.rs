@@ -16,6 +16,8 @@ use crate::new_file::{SECRET, directory_of};
 
 const USERS_PAUSED: &str = "any users are paused until every node has reported its own, or until you run \
                             `palisade user confirm`";
+const CREATION_PAUSED: &str = "no partition is created until every node has reported its streams; \
+                               `palisade doctor` then names those to adopt";
 const RETENTION_PAUSED: &str =
     "retention is paused until you confirm its limits with `palisade recover retention`";
 
@@ -65,7 +67,7 @@ pub(crate) async fn recover(command: &RecoverCommand, json: bool) -> anyhow::Res
                 let lineage = plan.new_lineage;
                 println!("{name} is the only voter of lineage {lineage}; start it as before");
                 println!("then add new voters on empty directories with `palisade voter add`");
-                println!("{RETENTION_PAUSED}\n{USERS_PAUSED}");
+                println!("{RETENTION_PAUSED}\n{USERS_PAUSED}\n{CREATION_PAUSED}");
             }
         }
     }
@@ -158,7 +160,7 @@ async fn restore(args: &SnapshotRestoreArgs, json: bool) -> anyhow::Result<Outco
         println!("{}", serde_json::json!({ "outcome": "restored", "lineage": lineage }));
     } else {
         println!("{} is the only voter of lineage {lineage}; start it with --join", args.name);
-        println!("{RETENTION_PAUSED}\n{USERS_PAUSED}");
+        println!("{RETENTION_PAUSED}\n{USERS_PAUSED}\n{CREATION_PAUSED}");
     }
     Ok(Outcome::Done)
 }
