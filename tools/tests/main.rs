@@ -6,6 +6,7 @@
 #![allow(clippy::unwrap_used, reason = "a test reports an unexpected error by panicking")]
 #![allow(clippy::disallowed_methods, reason = "real processes run on the system's clock")]
 
+mod abandoned_transactions;
 mod backups;
 mod bad_input;
 mod bench_commands;

@@ -269,3 +269,29 @@ fn transactional_id_belongs_to_its_first_user_until_that_is_deleted() {
     secured.add_user("third", "--produce orders");
     assert_eq!(secured.run(As::Token("third"), "n1", produce, "f\n").0, 3);
 }
+
+#[test]
+fn transactional_id_from_before_tls_goes_to_its_first_user_and_can_be_handed_over() {
+    let mut cluster = crate::harness::Cluster::formed(1, 1);
+    let produce = "produce orders --transaction job";
+    crate::backups::run(&cluster, "stream create orders", "");
+    crate::backups::run(&cluster, produce, "a\n");
+    cluster.kill("n1");
+    cluster.kill("v1");
+    let secured = Secured::around(cluster).started();
+    secured.add_user("first", "--produce orders");
+    secured.add_user("second", "--produce orders");
+    let code_of = |user, command| secured.run(As::Token(user), "n1", command, "b\n").0;
+
+    secured.until_done(As::Token("first"), "n1", produce);
+
+    assert_eq!(code_of("second", produce), 3);
+    assert_eq!(code_of("second", "transaction assign job --to second"), 3);
+    for refused in ["transaction assign job --to nobody", "transaction assign other --to second"] {
+        assert_eq!(secured.run(MEMBER, "v1", refused, "").0, 3, "{refused}");
+    }
+    secured.done(MEMBER, "transaction assign job --to second", "");
+    assert_eq!([code_of("first", produce), code_of("second", produce)], [3, 0]);
+    secured.done(MEMBER, "produce orders --transaction own", "");
+    assert_eq!(code_of("first", "produce orders --transaction own"), 3);
+}
