@@ -22,7 +22,7 @@ use super::gate::events::GateEvent;
 use super::log::{LogState, PartitionLog};
 use super::schedule::task_flags::Task;
 use super::state::follower::Follower;
-use super::state::follower_backlog::{Entry, PendingMessage};
+use super::state::follower_backlog::{Entry, PendingMessage, for_reserve};
 use super::state::role::StepDown;
 use super::transactions::{Participant, Replayer};
 use super::truncate::TruncationRequest;
@@ -89,22 +89,24 @@ impl PartitionLog {
         }
     }
 
-    /// Lets a follower with a full disk catch up as far as the last end of a transaction.
+    /// Lets a follower with a full disk take the waiting entries that may use the reserve.
     pub(super) fn open_reserve_for_backlog(&self) {
         let state = self.state.borrow();
         let Some(follower) = state.role.follower() else { return };
-        let bytes = follower.backlog().entries_up_to_end().map(|entry| entry.bytes.len()).sum();
+        let entries = for_reserve(follower.backlog().entries(), self.status.has_transactions());
+        let bytes = entries.map(|entry| entry.bytes.len()).sum();
         if bytes > 0 {
             self.stored.open_reserve(bytes);
         }
     }
 
-    /// Returns whether the end of a transaction waits for the first entry of `message`, which has
-    /// been taken out of the backlog.
-    fn precedes_end(&self, message: &PendingMessage) -> bool {
-        let has_end = |follower: &Follower| follower.backlog().entries_up_to_end().next().is_some();
-        message.entries.iter().rev().any(Entry::may_end_transaction)
-            || self.state.borrow().role.follower().is_some_and(has_end)
+    /// Returns whether the first entry of `message`, which has been taken out of the backlog, may
+    /// use the reserve.
+    fn may_use_reserve(&self, message: &PendingMessage) -> bool {
+        let state = self.state.borrow();
+        let later = state.role.follower().into_iter().flat_map(|own| own.backlog().entries());
+        let entries = message.entries.iter().chain(later);
+        for_reserve(entries, self.status.has_transactions()).next().is_some()
     }
 
     /// Returns the rejection for a message in `epoch`, or `None` if that is the promised epoch.
@@ -255,7 +257,7 @@ impl PartitionLog {
             }
             let bytes = entry.bytes.len();
             let is_full = self.stored.buffered_bytes() >= self.context.limits.gathered_bytes_max;
-            let may_use_reserve = || self.stored.needs_reserve() && self.precedes_end(message);
+            let may_use_reserve = || self.stored.needs_reserve() && self.may_use_reserve(message);
             if is_full || !self.has_space(bytes, may_use_reserve) {
                 self.want_space(bytes, may_use_reserve());
                 return Step::Blocked;

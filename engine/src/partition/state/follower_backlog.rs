@@ -11,7 +11,7 @@ use bytes::Bytes;
 use palisade_engine_format::batch::role_of;
 use palisade_engine_format::compaction::{Gap, Marks};
 use palisade_engine_format::transaction::Role;
-use palisade_engine_format::{BATCH_HEADER_BYTES, BatchHeader, LogPoint};
+use palisade_engine_format::{BATCH_HEADER_BYTES, BatchHeader, BatchKind, LogPoint};
 use palisade_engine_format::{StoredBatch, WallTime};
 use palisade_engine_protocol::Append;
 use palisade_engine_protocol::Points;
@@ -52,7 +52,7 @@ impl Entry {
         LogPoint::new(self.header.stamp.epoch, self.header.next_offset())
     }
 
-    pub(crate) fn may_end_transaction(&self) -> bool {
+    fn may_end_transaction(&self) -> bool {
         let payload = &self.bytes[BATCH_HEADER_BYTES..];
         matches!(role_of(&self.bytes), Some(Role::End { .. }))
             || STATE_CHANGES.iter().any(|start| payload.starts_with(start))
@@ -138,16 +138,30 @@ impl Backlog {
         self.0.retain(|message| message.number > number);
     }
 
-    /// Iterates backwards from the last entry that may end a transaction. An end needs all the
-    /// entries before it.
-    pub(crate) fn entries_up_to_end(&self) -> impl Iterator<Item = &Entry> {
-        let entries = self.0.iter().flat_map(|message| &message.entries);
-        entries.rev().skip_while(|entry| !entry.may_end_transaction())
+    pub(crate) fn entries(&self) -> impl DoubleEndedIterator<Item = &Entry> {
+        self.0.iter().flat_map(|message| &message.entries)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
+}
+
+/// Returns those of the waiting entries that may use the disk's reserve, the last one first.
+///
+/// An end needs all the entries before it. A new owner appends no end before its marker is
+/// committed, so a marker counts too. In a log without transactions, it must be the next entry.
+pub(crate) fn for_reserve<'a>(
+    mut entries: impl DoubleEndedIterator<Item = &'a Entry>,
+    has_transactions: bool,
+) -> impl Iterator<Item = &'a Entry> {
+    let is_marker = |entry: &Entry| entry.header.kind == BatchKind::Marker;
+    let first = entries.next();
+    let is_first = move |entry: &Entry| first.is_some_and(|first| std::ptr::eq(first, entry));
+    entries.rev().chain(first).skip_while(move |entry| {
+        !(entry.may_end_transaction()
+            || (is_marker(entry) && (has_transactions || is_first(entry))))
+    })
 }
 
 fn split(parts: &[Bytes]) -> VecDeque<Entry> {

@@ -15,36 +15,54 @@ fn limit_disk(cluster: &Cluster, node: usize, free_bytes: u64) {
         .set_capacity_bytes(space.total_bytes - space.available_bytes + free_bytes);
 }
 
+/// Leaves a transaction open that has filled the disks, with the record "behind" in its middle.
+fn fill_disks(cluster: &Cluster, follower_bytes: u64) {
+    for node in ALL {
+        limit_disk(cluster, node, if node == 0 { 16 << 20 } else { follower_bytes });
+    }
+    cluster.run(async {
+        write(cluster, 0, id(1, 1), "aborted").await;
+        append(&cluster.replica(0), "behind").await;
+        let writer = writer(&cluster.replica(0), id(1, 1)).await.expect("it is the owner");
+        for value in ["x".repeat(16 << 10), "xx".into()] {
+            loop {
+                tokio::select! {
+                    biased;
+                    result = submit(&writer, id(1, 1), &value) => match result {
+                        Ok(_) => {}
+                        Err(AppendError::DiskFull { .. }) => break,
+                        Err(error) => panic!("{error}"),
+                    },
+                    () = cluster.sleep(Duration::from_secs(2)) => break,
+                }
+            }
+        }
+    });
+}
+
 #[test]
 fn abort_uses_the_reserve_of_the_owner_and_of_its_followers() {
     // In the second case, the followers refuse records that the owner has taken.
     for follower_bytes in [16 << 20, 14 << 20] {
         on_both_layouts(1, |cluster, _| {
-            for node in ALL {
-                limit_disk(cluster, node, if node == 0 { 16 << 20 } else { follower_bytes });
-            }
-            cluster.run(async {
-                write(cluster, 0, id(1, 1), "aborted").await;
-                append(&cluster.replica(0), "behind").await;
-                let writer = writer(&cluster.replica(0), id(1, 1)).await.expect("it is the owner");
-                for value in ["x".repeat(16 << 10), "xx".into()] {
-                    loop {
-                        tokio::select! {
-                            biased;
-                            result = submit(&writer, id(1, 1), &value) => match result {
-                                Ok(_) => {}
-                                Err(AppendError::DiskFull { .. }) => break,
-                                Err(error) => panic!("{error}"),
-                            },
-                            () = cluster.sleep(Duration::from_secs(2)) => break,
-                        }
-                    }
-                }
+            fill_disks(cluster, follower_bytes);
 
-                end(cluster, 0, id(1, 1), Abort).await;
+            cluster.run(end(cluster, 0, id(1, 1), Abort));
 
-                check_all(cluster, 0, &["behind"]).await;
-            });
+            cluster.run(check_all(cluster, 0, &["behind"]));
         });
     }
+}
+
+// The voters replace an owner whose disk is full, before they know that the others are full too.
+#[test]
+fn new_owner_aborts_although_its_followers_are_full() {
+    on_both_layouts(1, |cluster, set| {
+        fill_disks(cluster, 14 << 20);
+
+        cluster.run(cluster.elect_and_wait(0, set));
+        cluster.run(end(cluster, 0, id(1, 1), Abort));
+
+        cluster.run(check_all(cluster, 0, &["behind"]));
+    });
 }
