@@ -1,8 +1,8 @@
 //! Finds the ranges of a log that hold nothing but aborted transactions, so that a stable read can
 //! skip them unread. No I/O.
 //!
-//! Other batches may lie between those of a transaction, so its first and last offset prove nothing.
-//! A range that is missed costs only its read, so this state is bounded and is not stored.
+//! Other batches may lie between those of a transaction, so its first and last offset prove
+//! nothing. A range that is missed costs only its read, so this state is bounded and is not stored.
 
 use std::ops::Range;
 

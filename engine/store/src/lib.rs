@@ -7,7 +7,7 @@
 //! |---|---|
 //! | open | `create` or `open`, and then `attach` |
 //! | append | `has_space` or else `want_space`; `reserve` or else `want_memory`; `push` |
-//! | end a transaction on a full disk | `take_from_reserve` or else `want_reserve`; `open_reserve` |
+//! | append on a full disk | `take_from_reserve` or else `want_reserve`; `open_reserve` |
 //! | read | `read_cached`, `read_from_disk`, `cached_after`, `read_for_replica`, `offset_at` |
 //! | start, promise, save, trim, roll or close | a [`Change`] |
 //! | truncate or reset | a [`Drained`] |

@@ -2,9 +2,9 @@
 //!
 //! The offsets of transactions are passed with a control batch, as in Kafka, because no other batch
 //! moves librdkafka's position. But segmentio/kafka-go delivers a control batch as a record, so the
-//! gaps of compaction get none. Clients continue after the last offset of a batch, even if they skip
-//! all of its records. So the consumer gets the last batch before such a gap again, stretched over
-//! the gap. An empty batch is the last resort, because kafka-go goes back to offset 1 after one.
+//! gaps of compaction get none. Clients continue after the last offset of a batch, even if they
+//! skip all of its records. So the consumer gets the last batch before such a gap again, stretched
+//! over the gap. An empty batch is the last resort, because kafka-go then goes back to offset 1.
 
 use bytes::Bytes;
 use palisade_engine::{Offset, Partition};

@@ -72,6 +72,7 @@ impl ErrorCode {
     pub const FENCED_LEADER_EPOCH: ErrorCode = ErrorCode(74);
     pub const UNKNOWN_LEADER_EPOCH: ErrorCode = ErrorCode(75);
     pub const UNSUPPORTED_COMPRESSION_TYPE: ErrorCode = ErrorCode(76);
+    pub const OFFSET_NOT_AVAILABLE: ErrorCode = ErrorCode(78);
     pub const MEMBER_ID_REQUIRED: ErrorCode = ErrorCode(79);
     pub const PREFERRED_LEADER_NOT_AVAILABLE: ErrorCode = ErrorCode(80);
     pub const GROUP_MAX_SIZE_REACHED: ErrorCode = ErrorCode(81);

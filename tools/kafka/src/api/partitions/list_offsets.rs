@@ -115,7 +115,11 @@ async fn list(
     let reads_stable = isolation == Isolation::Stable && asked.timestamp != EARLIEST;
     if reads_stable && partition.is_replaying_transactions() {
         let is_known = call.header.version >= OFFSET_NOT_AVAILABLE_SINCE;
-        return Err(if is_known { ErrorCode(78) } else { ErrorCode::LEADER_NOT_AVAILABLE });
+        return Err(if is_known {
+            ErrorCode::OFFSET_NOT_AVAILABLE
+        } else {
+            ErrorCode::LEADER_NOT_AVAILABLE
+        });
     }
     let partition = partition.with_isolation(isolation);
     let _permit = searches.acquire().await;
