@@ -27,11 +27,11 @@ mod stored_group;
 mod stream_view;
 mod ticket;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use palisade_engine_format::id::{Offset, PartitionId, PartitionName};
+use palisade_engine_format::id::{Epoch, Offset, PartitionId, PartitionName};
 use palisade_engine_format::transaction::{Decision, TransactionId};
 
 use self::pending::Pending;
@@ -71,6 +71,8 @@ pub struct Groups {
     state: TableHandle,
     view: Arc<StreamView>,
     order: Option<CommitOrder>,
+    /// The epoch to store with the position in each partition.
+    epochs: BTreeMap<u32, Epoch>,
     /// The partition that stores the positions.
     storage: Arc<(PartitionId, PartitionName)>,
     ends: Arc<Ends>,
@@ -102,6 +104,9 @@ pub struct Position {
     pub generation: u64,
     /// The bytes that [`Groups::store`] kept with the offset. A join, commit or reset clears them.
     pub metadata: Bytes,
+    /// The epoch that was [stored](Groups::with_epochs) with the offset, if the log in the view has
+    /// its term and ballot, and does not end that epoch below the offset.
+    pub epoch: Option<Epoch>,
     /// Whether the log has lost records since the position was stored. `offset` is then at most the
     /// point of the loss.
     pub predates_loss: bool,
@@ -146,7 +151,8 @@ impl Groups {
         let storage = Arc::new((partition.id(), partition.name().clone()));
         let view = Arc::default();
         let ends = Arc::default();
-        let groups = Groups { state, view, order: None, storage, ends, transaction: None };
+        let epochs = BTreeMap::new();
+        let groups = Groups { state, view, order: None, epochs, storage, ends, transaction: None };
         groups.drop_foreign_pending().await?;
         Ok(groups)
     }
@@ -169,6 +175,13 @@ impl Groups {
     #[must_use]
     pub fn in_order(self, order: CommitOrder) -> Groups {
         Groups { order: Some(order), ..self }
+    }
+
+    /// Returns a handle whose changes keep an epoch with the offset in each of these partitions,
+    /// such as the leader epoch that a Kafka consumer commits.
+    #[must_use]
+    pub fn with_epochs(self, epochs: BTreeMap<u32, Epoch>) -> Groups {
+        Groups { epochs, ..self }
     }
 
     /// Makes the caller the group's consumer of `partitions`, and fences their previous consumers.
@@ -436,7 +449,7 @@ impl Groups {
         decide: impl FnOnce(&StoredGroup<'_>, u64) -> Decided<T> + Send + 'static,
     ) -> Result<T, GroupError> {
         let name = checked_name(group)?;
-        let Groups { view, order, ends, transaction, .. } = self.clone();
+        let Groups { view, order, epochs, ends, transaction, .. } = self.clone();
         let storage = self.storage.0.stream;
         let change = move |task: &mut TableTask| {
             let stored = StoredGroup::new(&name, task.table(), &view);
@@ -456,6 +469,8 @@ impl Groups {
                     orders.push(stored.put_order(at, order));
                 }
                 checks.extend(position.as_ref().and_then(|it| stored.set_bookmark(at, it.0)));
+                let offset = position.as_ref().and_then(|(offset, _)| *offset);
+                checks.extend(stored.set_epoch(at, offset.zip(epochs.get(&at).copied())));
                 let value = position.map(|it| [&encode(generation, it.0)[..], &it.1].concat());
                 changes.push((position_key(&name, at), value));
                 written.insert(at);

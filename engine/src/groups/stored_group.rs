@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `p` | the position: the generation; then any offset, and bytes of metadata |
 //! | `b` | its bookmark: an offset, the epoch below it, that epoch's start, the loss generation |
+//! | `e` | the epoch that its consumer has named: the offset that it belongs to, the epoch |
 //! | `o` | the order of its last ordered commit: writer, epoch, sequence |
 //! | `c` | the number of partitions that the group knows of |
 
@@ -20,6 +21,7 @@ use crate::partition::Bookmark;
 
 pub(super) const POSITION: u8 = b'p';
 const BOOKMARK: u8 = b'b';
+const EPOCH: u8 = b'e';
 const ORDER: u8 = b'o';
 const COUNT: u8 = b'c';
 
@@ -51,8 +53,28 @@ impl<'a> StoredGroup<'a> {
             offset: offset.map(|stored| loss.unwrap_or(stored)),
             generation,
             metadata: value.slice(value.len().min(2 * size_of::<u64>())..),
+            epoch: offset.filter(|_| loss.is_none()).and_then(|at| self.epoch(partition, at)),
             predates_loss: loss.is_some(),
         })
+    }
+
+    /// Returns the change that stores or deletes the epoch of a new position.
+    pub(super) fn set_epoch(&self, partition: u32, new: Option<(Offset, Epoch)>) -> Option<Change> {
+        let key = key(EPOCH, self.name, partition);
+        let value = new.map(|(at, epoch)| [at.0, epoch.packed()].map(u64::to_le_bytes).concat());
+        (value.is_some() || self.table.get(&key).is_some()).then_some((key, value))
+    }
+
+    /// A consumer would take the epoch of another log for proof that its records were truncated.
+    fn epoch(&self, partition: u32, offset: Offset) -> Option<Epoch> {
+        let mut value = &self.table.get(&key(EPOCH, self.name, partition))?[..];
+        // A release that does not know the key may have moved the position since.
+        value.try_get_u64_le().ok().filter(|stored| *stored == offset.0)?;
+        let epoch = Epoch::from_packed(value.try_get_u64_le().ok()?);
+        let starts = &self.view.logs.get(&partition)?.epochs;
+        let ballot = |epoch: Epoch| (epoch.term(), epoch.ballot());
+        let index = starts.iter().rposition(|start| ballot(start.epoch) == ballot(epoch))?;
+        starts.get(index + 1).is_none_or(|next| offset <= next.start).then_some(epoch)
     }
 
     /// Returns the bookmark for a new position. If the log is unknown, the previous bookmark stays:
@@ -137,8 +159,8 @@ impl<'a> StoredGroup<'a> {
                 .is_some_and(|(name, at)| self.table.get(&position_key(name, at)).is_some())
         };
         let count = self.keys(COUNT).filter(|_| self.keys(POSITION).next().is_none());
-        let unused = count
-            .chain(self.keys(BOOKMARK).chain(self.keys(ORDER)).filter(|key| !has_position(key)));
+        let others = [BOOKMARK, EPOCH, ORDER].into_iter().flat_map(|letter| self.keys(letter));
+        let unused = count.chain(others.filter(|key| !has_position(key)));
         unused.take(count_max).map(|key| (key.to_vec(), None)).collect()
     }
 
@@ -225,6 +247,8 @@ mod tests {
         assert_eq!(bookmark, (b"bg\0\0\0\0\x03".to_vec(), Some(words(&[9, 5, 6, 1]))));
         let order = group.put_order(3, CommitOrder::new(7, 8, 9));
         assert_eq!(order, (b"og\0\0\0\0\x03".to_vec(), Some(words(&[7, 8, 9]))));
+        let epoch = group.set_epoch(3, Some((Offset(9), last.epoch)));
+        assert_eq!(epoch, Some((b"eg\0\0\0\0\x03".to_vec(), Some(words(&[9, 5])))));
         assert_eq!(group.put_count(4), (b"cg\0".to_vec(), Some(words(&[4]))));
         assert_eq!(position_key("g", 3), b"pg\0\0\0\0\x03");
         assert_eq!(split_key(b"pg\0\0\0\0\x03"), Some(("g", 3)));

@@ -245,6 +245,11 @@ impl Connection {
                 call: ConsumerCall::HasKafkaMembers { .. } | ConsumerCall::IsKafkaTopic,
                 ..
             }) => self.version >= VERSION_18,
+            Outgoing::Consumer(request) | Outgoing::V14(RequestV14::WithOrigin { request, .. })
+                if matches!(request.call, ConsumerCall::Groups(call) if call.has_epochs()) =>
+            {
+                self.version >= VERSION_18
+            }
             Outgoing::Consumer(_) => self.version >= VERSION_12,
             Outgoing::V14(_) => self.version >= VERSION_14,
             Outgoing::V17(request) => self.version >= request.version(),

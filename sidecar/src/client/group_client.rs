@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use palisade_engine::groups::CommitOrder;
 use palisade_sidecar_metadata::state::{GROUPS_SUFFIX, KAFKA_GROUPS_STREAM, StreamRole};
 use palisade_sidecar_metadata::wire::consumers::{
-    ConsumerCall, ConsumerResponse, GroupCall, GroupPosition, LIST_MAX, StoredOffset,
+    ConsumerCall, ConsumerResponse, Epochs, GroupCall, GroupPosition, LIST_MAX, StoredOffset,
 };
 use palisade_sidecar_metadata::wire::data::DataError;
 use palisade_sidecar_metadata::wire::reads::Origin;
@@ -153,6 +153,19 @@ impl GroupClient {
     ) -> Result<(), ClientError> {
         check_name(group)?;
         self.prepare(offsets.iter().map(|(partition, _)| *partition).max()).await?;
+        let epoch =
+            |(at, stored): &(u32, Option<StoredOffset>)| Some((*at, stored.as_ref()?.epoch?));
+        let epochs: Epochs = offsets.iter().filter_map(epoch).collect();
+        if !epochs.is_empty() {
+            let offsets = offsets.clone();
+            match self
+                .call(GroupCall::StoreWithEpochs { group: group.into(), offsets, epochs })
+                .await
+            {
+                Err(ClientError::NodeTooOld { .. }) => {}
+                stored => return stored.map(drop),
+            }
+        }
         self.call(GroupCall::Store { group: group.to_owned(), offsets }).await.map(drop)
     }
 
@@ -167,11 +180,24 @@ impl GroupClient {
         let mut all = BTreeMap::new();
         let mut next = self.has_storage().await?.then_some(None);
         while let Some(after) = next {
-            let page = self.call(GroupCall::Load { group: group.to_owned(), after }).await?;
-            let ConsumerResponse::Loaded { offsets, after } = page else {
-                return Err(unexpected("offsets"));
+            let page =
+                match self.call(GroupCall::LoadWithEpochs { group: group.into(), after }).await {
+                    Err(ClientError::NodeTooOld { .. }) => {
+                        self.call(GroupCall::Load { group: group.into(), after }).await?
+                    }
+                    page => page?,
+                };
+            let (offsets, after, epochs) = match page {
+                ConsumerResponse::LoadedWithEpochs { offsets, after, epochs } => {
+                    (offsets, after, epochs)
+                }
+                ConsumerResponse::Loaded { offsets, after } => (offsets, after, Epochs::new()),
+                _ => return Err(unexpected("offsets")),
             };
-            all.extend(offsets);
+            for (partition, mut stored) in offsets {
+                stored.epoch = epochs.get(&partition).copied();
+                all.insert(partition, stored);
+            }
             next = after.map(Some);
         }
         Ok(all)

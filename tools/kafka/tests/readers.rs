@@ -243,3 +243,43 @@ fn transaction_stores_no_offset_under_the_id_of_a_deleted_topic() {
     assert_eq!(codes, [ErrorCode::NONE, ErrorCode::UNKNOWN_TOPIC_ID]);
     assert_eq!(committed(&mut client), (1, -1));
 }
+
+fn leader_epoch(client: &mut Client) -> i32 {
+    let topics = client.call_in(13, &m::MetadataRequest::default().with_topics(None)).topics;
+    topics[0].partitions[0].leader_epoch
+}
+
+/// Commits an offset, and returns what OffsetFetch then finds.
+fn commit(client: &mut Client, committed_offset: i64, committed_leader_epoch: i32) -> (i64, i32) {
+    let partition =
+        p::CommitPartition { committed_offset, committed_leader_epoch, ..Default::default() };
+    let topics = vec![p::CommitTopic { name: "t".into(), partitions: vec![partition] }];
+    let request = p::OffsetCommitRequest { group_id: "g".into(), topics, ..Default::default() };
+    succeed(client, |client| client.call(&request).topics[0].partitions[0].error_code);
+    committed(client)
+}
+
+#[test]
+fn committed_offset_keeps_a_leader_epoch_of_its_own_log() {
+    let (mut broker, mut client, mut producer) = start();
+    (0..2).for_each(|_| send_plain(&mut client));
+    let epoch = leader_epoch(&mut client);
+    assert_eq!(commit(&mut client, 1, epoch), (1, epoch));
+    assert_eq!(commit(&mut client, 1, -1), (1, -1));
+    for (offset, commits) in [(2, true), (1, false)] {
+        let partition = p::PendingPartition { committed_leader_epoch: epoch, ..at(offset) };
+        assert_eq!(store(&mut client, producer, ("", -1), None, partition), ErrorCode::NONE);
+        end(&mut client, &mut producer, commits);
+        assert_eq!(committed(&mut client), (2, epoch));
+    }
+
+    broker.kill_and_restart();
+    let mut client = broker.connect();
+    succeed(&mut client, |client| client.produce("t", 0, batch(None, &[0], 1)).error_code);
+
+    assert_eq!(committed(&mut client), (2, epoch));
+    assert_eq!(commit(&mut client, 3, epoch), (3, -1), "that epoch has ended at 2");
+    for foreign in [0, 7, i32::MAX] {
+        assert_eq!(commit(&mut client, 1, foreign), (1, -1));
+    }
+}

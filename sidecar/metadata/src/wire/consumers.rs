@@ -3,6 +3,7 @@
 //! On the data port, their frames have the layout in `data.rs`. A refusal is an ordinary
 //! `Response::Failed` of version 11.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use palisade_engine::queue::{Receipt, Settlement};
@@ -74,7 +75,20 @@ pub enum GroupCall {
     Positions { group: Option<String>, after: Option<(String, u32)> },
     Store { group: String, offsets: Vec<(u32, Option<StoredOffset>)> },
     Load { group: String, after: Option<u32> },
+    StoreWithEpochs { group: String, offsets: Vec<(u32, Option<StoredOffset>)>, epochs: Epochs },
+    LoadWithEpochs { group: String, after: Option<u32> },
 }
+
+impl GroupCall {
+    /// Returns whether only a node with wire version 18 understands the call.
+    #[must_use]
+    pub fn has_epochs(&self) -> bool {
+        matches!(self, GroupCall::StoreWithEpochs { .. } | GroupCall::LoadWithEpochs { .. })
+    }
+}
+
+/// The [epoch](StoredOffset::epoch) of each offset that has one, by partition.
+pub type Epochs = BTreeMap<u32, u64>;
 
 /// A node's response to a call that has succeeded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -110,6 +124,11 @@ pub enum ConsumerResponse {
     },
     HasKafkaMembers(bool),
     IsKafkaTopic(bool),
+    LoadedWithEpochs {
+        offsets: Vec<(u32, StoredOffset)>,
+        after: Option<u32>,
+        epochs: Epochs,
+    },
 }
 
 /// A delivered record without its value.
@@ -169,8 +188,7 @@ impl GroupPosition {
     }
 }
 
-/// An offset with a broker's own metadata. It is sent as it is, so a new field needs a new wire
-/// version.
+/// An offset with a broker's own metadata. It is sent as it is, so its epoch travels beside it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct StoredOffset {
@@ -178,13 +196,17 @@ pub struct StoredOffset {
     pub offset: u64,
     /// Up to 4,096 bytes that Palisade does not interpret.
     pub metadata: Vec<u8>,
+    /// The packed epoch in which the consumer has read up to the offset. A load returns it only if
+    /// it fits the partition's log. A node of release 0.4.0 or earlier does not store it.
+    #[serde(skip)]
+    pub epoch: Option<u64>,
 }
 
 impl StoredOffset {
     /// Pairs an offset with its metadata, which may be empty.
     #[must_use]
     pub fn new(offset: u64, metadata: Vec<u8>) -> StoredOffset {
-        StoredOffset { offset, metadata }
+        StoredOffset { offset, metadata, epoch: None }
     }
 }
 

@@ -218,6 +218,11 @@ impl RequestV17 {
                 _,
                 CoordinatorCall::Abort { .. } | CoordinatorCall::Assign { .. },
             ) => VERSION_18,
+            RequestV17::Participant(_, ParticipantCall::Store { call, .. })
+                if call.has_epochs() =>
+            {
+                VERSION_18
+            }
             _ => VERSION_17,
         }
     }

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use palisade_engine::groups::{Joined, METADATA_BYTES_MAX, Position};
+use palisade_engine::groups::{Groups, Joined, METADATA_BYTES_MAX, Position};
 use palisade_engine::queue::{Delivery, Queue, QueueError, Receipt};
-use palisade_engine::{Offset, Partition};
+use palisade_engine::{Epoch, Offset, Partition};
 use palisade_sidecar_metadata::state::{GROUPS_SUFFIX, QueueConfig, StreamRole};
 use palisade_sidecar_metadata::wire::consumers::{
-    ConsumerCall, ConsumerRequest, ConsumerResponse, DeliveryHead, GroupCall, GroupPosition,
-    LIST_MAX, QueueCall, QueueCounts, StoredOffset,
+    ConsumerCall, ConsumerRequest, ConsumerResponse, DeliveryHead, Epochs, GroupCall,
+    GroupPosition, LIST_MAX, QueueCall, QueueCounts, StoredOffset,
 };
 use palisade_sidecar_metadata::wire::data::{DataError, READ_BYTES_MAX};
 use palisade_sidecar_metadata::wire::reads::Origin;
@@ -246,6 +246,7 @@ async fn serve_groups(
     budget: Arc<Semaphore>,
 ) -> Result<(ConsumerResponse, Batches), DataError> {
     let done = |()| ConsumerResponse::Done;
+    let has_epochs = call.has_epochs();
     let mut permit = None;
     let response = match call {
         GroupCall::Join { group, partitions } => {
@@ -273,18 +274,35 @@ async fn serve_groups(
         GroupCall::Store { group, offsets } => {
             service.store(&service.groups, &group, offsets, origin).await.map(done)
         }
-        GroupCall::Load { group, after } => {
+        GroupCall::StoreWithEpochs { group, offsets, epochs } => {
+            let groups = with_epochs(service.groups.clone(), epochs);
+            service.store(&groups, &group, offsets, origin).await.map(done)
+        }
+        GroupCall::Load { group, after } | GroupCall::LoadWithEpochs { group, after } => {
             permit = reserve(budget, READ_BYTES_MAX).await;
             let after = after.map(|partition| (group.as_str(), partition));
-            service.positions(Some(&group), after, LOADED_MAX, origin.session).await.map(loaded)
+            let page = service.positions(Some(&group), after, LOADED_MAX, origin.session).await;
+            page.map(|page| loaded(page, has_epochs))
         }
     };
     Ok((response?, Batches { permit, ..Batches::default() }))
 }
 
-fn loaded(page: Vec<Position>) -> ConsumerResponse {
+pub(super) fn with_epochs(groups: Groups, epochs: Epochs) -> Groups {
+    let unpack = |(partition, epoch)| (partition, Epoch::from_packed(epoch));
+    groups.with_epochs(epochs.into_iter().map(unpack).collect())
+}
+
+fn loaded(page: Vec<Position>, has_epochs: bool) -> ConsumerResponse {
+    let epoch = |position: &Position| Some((position.partition, position.epoch?.packed()));
+    let epochs = page.iter().filter_map(epoch).collect();
     let after = page.get(LOADED_MAX - 1).map(|last| last.partition);
     let convert =
         |it: Position| Some((it.partition, StoredOffset::new(it.offset?.0, it.metadata.into())));
-    ConsumerResponse::Loaded { offsets: page.into_iter().filter_map(convert).collect(), after }
+    let offsets = page.into_iter().filter_map(convert).collect();
+    if has_epochs {
+        ConsumerResponse::LoadedWithEpochs { offsets, after, epochs }
+    } else {
+        ConsumerResponse::Loaded { offsets, after }
+    }
 }

@@ -21,7 +21,7 @@ use palisade_sidecar_metadata::wire::transactions::{
     TransactionSummary, decision_of,
 };
 
-use super::consumer_calls::hosted;
+use super::consumer_calls::{hosted, with_epochs};
 use super::convert::{append_error, appended, read_failed};
 use super::shard_port::ShardPort;
 use crate::agent::consumers::Hosted;
@@ -240,6 +240,9 @@ impl TransactionServer {
             }
             GroupCall::Store { group, offsets } => {
                 service.store(&groups, &group, offsets, origin).await
+            }
+            GroupCall::StoreWithEpochs { group, offsets, epochs } => {
+                service.store(&with_epochs(groups, epochs), &group, offsets, origin).await
             }
             _ => {
                 Err(DataError::Invalid { reason: "a transaction can only store positions".into() })

@@ -2,12 +2,13 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
+use palisade_engine::Epoch;
 use palisade_engine::groups::{CommitOrder, METADATA_BYTES_MAX};
 use palisade_sidecar::client::StoredOffset;
 use palisade_sidecar::security::Action;
 
 use crate::api::{Call, Handler};
-use crate::cluster::topic;
+use crate::cluster::{leader_epoch, topic};
 use crate::groups::consumer::TopicPartition;
 use crate::groups::positions::{Change, Committer, TOPICS_AT_ONCE};
 use crate::groups::{Caller, Group, GroupName};
@@ -138,7 +139,12 @@ pub(crate) fn change(asked: &CommitPartition) -> Change {
     let offset = if metadata.len() > METADATA_BYTES_MAX {
         Err(ErrorCode::OFFSET_METADATA_TOO_LARGE)
     } else {
-        Ok(asked.committed_offset.try_into().ok().map(|it| StoredOffset::new(it, metadata)))
+        Ok(asked.committed_offset.try_into().ok().map(|offset| {
+            let mut stored = StoredOffset::new(offset, metadata);
+            stored.epoch =
+                leader_epoch::last_epoch(asked.committed_leader_epoch).map(Epoch::packed);
+            stored
+        }))
     };
     (asked.partition_index, offset)
 }

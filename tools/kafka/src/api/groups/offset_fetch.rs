@@ -1,14 +1,16 @@
-//! OffsetFetch: the committed offsets of groups. They have no leader epoch, so an offset never
-//! carries the epoch of another log. A member's epoch is not checked, because some clients skip
-//! records after that error.
+//! OffsetFetch: the committed offsets of groups. An offset loses a leader epoch that does not fit
+//! its partition's log, because a client would take that for a truncation. A member's epoch is not
+//! checked, because some clients skip records after that error.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::Ordering::Relaxed;
 
+use palisade_engine::Epoch;
 use palisade_sidecar::client::StoredOffset;
 use palisade_sidecar::security::Action;
 
 use crate::api::{Call, Handler};
+use crate::cluster::leader_epoch;
 use crate::groups::GroupName;
 use crate::groups::positions::Offsets;
 use crate::lists::{distinct, each};
@@ -175,6 +177,7 @@ fn result(
             // Only the first mention of a partition gets its metadata, which may be large.
             let found =
                 offsets.as_mut().and_then(|it| it.get_mut(&partition_index.cast_unsigned()));
+            let epoch = found.as_ref().and_then(|stored| stored.epoch).map(Epoch::from_packed);
             let (committed_offset, metadata) = found.map_or((-1, Vec::new()), |it| {
                 (it.offset.cast_signed(), std::mem::take(&mut it.metadata))
             });
@@ -182,9 +185,9 @@ fn result(
             CommittedOffset {
                 partition_index,
                 committed_offset,
+                committed_leader_epoch: epoch.map_or(leader_epoch::UNKNOWN, leader_epoch::of),
                 metadata,
                 error_code,
-                ..Default::default()
             }
         };
         CommittedTopic { partitions: partition_indexes.into_iter().map(answer).collect(), name }
