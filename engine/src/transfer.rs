@@ -2,6 +2,7 @@
 //! of a backup. It changes with the backup's needs, so applications use `palisade-backup` instead.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use palisade_engine_format::compaction::{Gap, without_role};
@@ -11,9 +12,11 @@ use palisade_engine_protocol::AppendTerms;
 use crate::error::{AppendError, BatchError, ChangeError, CreateError, FormatError, ReadError};
 pub use crate::handles::Restoring;
 use crate::handles::{Engine, Gate};
-use crate::keyed::entry;
+use crate::keyed::{StateError, entry};
 use crate::partition::TruncationWatch;
 pub use crate::queue::unfinished::{QueueReplay, UnfinishedJobs};
+use crate::transactions::commit_hold::CommitHold;
+pub use crate::transactions::commit_hold::Held;
 use crate::{
     AppendOptions, Isolation, Offset, Partition, RECORDS_PER_BATCH_MAX, Read, RecordBatch,
     StoredBatch, WallTime,
@@ -136,6 +139,28 @@ pub async fn ends_at_one_instant(partitions: &[Partition]) -> Vec<Result<Offset,
     ends
 }
 
+/// Returns the stable offset, or `None` if the log has never taken part in a transaction.
+pub fn stable_offset(partition: &Partition) -> Option<Offset> {
+    partition.has_transactions().then(|| partition.stable_offset())
+}
+
+/// Makes the commits of a standalone engine wait for at most `length`, or lets them go on if that is
+/// zero. Returns the state of each open coordinator.
+///
+/// # Errors
+///
+/// A coordinator cannot read its state.
+pub async fn hold_commits(engine: &Engine, length: Duration) -> Result<Vec<Held>, StateError> {
+    let mut all = Vec::new();
+    for coordinator in engine.coordinators().all::<CommitHold>() {
+        match coordinator.hold(length).await {
+            Err(StateError::Closed) => {}
+            held => all.push(held?),
+        }
+    }
+    Ok(all)
+}
+
 /// Prepares a node's replicas of a stream for [`AppendTimes::Original`]. Call it before each grant.
 pub fn set_backdated(gate: &Gate, stream: StreamId, is_backdated: bool) {
     gate.backdated().set(stream, is_backdated);
@@ -157,13 +182,37 @@ pub async fn export(
     if (partition.stable_offset()..partition.watermarks().committed).contains(&from) {
         partition.wait_for(from).await?;
     }
+    let exported = read_with_marks(partition, from, bytes_max).await?;
+    // A pass may have joined a gap with the batches that the caller already has.
+    let clip = |batch| Gap::clip(batch, from..Offset(u64::MAX), WallTime::UNKNOWN);
+    let batches = exported.batches.iter().map(without_role).map(clip).collect();
+    Ok(Exported { batches, ..exported })
+}
+
+/// Like [`export`], but returns the batches as they are stored, with their roles in transactions
+/// and beyond the stable offset too.
+///
+/// # Errors
+///
+/// The errors of [`Partition::read`].
+pub async fn export_raw(
+    partition: &Partition,
+    from: Offset,
+    bytes_max: usize,
+) -> Result<Exported, ReadError> {
+    read_with_marks(&partition.clone().with_isolation(Isolation::Raw), from, bytes_max).await
+}
+
+async fn read_with_marks(
+    partition: &Partition,
+    from: Offset,
+    bytes_max: usize,
+) -> Result<Exported, ReadError> {
     let before = partition.compaction().await?;
     let read = partition.read(Read { bytes_max, ..Read::from(from) }).await?;
     let after = partition.compaction().await?;
-    // A pass may have joined a gap with the batches that the caller already has.
-    let clip = |batch| Gap::clip(batch, from..Offset(u64::MAX), WallTime::UNKNOWN);
     Ok(Exported {
-        batches: read.batches.iter().map(without_role).map(clip).collect(),
+        batches: read.batches,
         purged: before.purged.max(after.purged).0,
         cleaned: before.cleaned.min(after.cleaned).0,
         horizon: before.horizon.max(after.horizon).0,

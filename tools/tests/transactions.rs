@@ -117,23 +117,25 @@ fn trim_is_refused_until_the_open_transaction_has_ended() {
 }
 
 #[test]
-fn backup_outwaits_an_open_transaction_and_restores_no_aborted_record() {
+fn backup_leaves_out_an_open_transaction_and_has_the_records_behind_it() {
     let cluster = Cluster::formed(1, 1);
     let scratch = scratch();
     let archive = scratch.path().display();
     run(&cluster, "stream create s", "");
     run(&cluster, "produce s --transaction job", "a\n");
-    let expiring =
-        OpenProducer::start(&cluster, "--transaction job --transaction-timeout 10s", "x\n");
+    let open = OpenProducer::start(&cluster, "--transaction job --transaction-timeout 1h", "x\n");
     run(&cluster, "produce s", "b\n");
+    run(&cluster, "produce s --transaction other", "c\n");
 
-    run(&cluster, &format!("backup create {archive} --deadline 3s"), "");
+    run(&cluster, &format!("backup create {archive}"), "");
+    assert_eq!(open.finish().0, 0);
+    run(&cluster, &format!("backup create {archive}"), "");
 
-    let (code, result) = expiring.finish();
-    assert_eq!((code, &result["reason"]), (3, &json!("transaction_expired")));
     let other = Cluster::formed(1, 1);
+    run(&other, &format!("restore {archive} --backup 1 --as earlier"), "");
     run(&other, &format!("restore {archive}"), "");
-    assert_eq!(sorted_lines(&other, "s"), ["a", "b"]);
+    assert_eq!(sorted_lines(&other, "earlier"), ["a", "b", "c"]);
+    assert_eq!(sorted_lines(&other, "s"), ["a", "b", "c", "x"]);
     assert!(!run(&other, "stream list", "").contains("__transactions"));
 }
 

@@ -26,6 +26,7 @@ mod producers;
 mod promise_fanout;
 mod reader;
 mod record_stream;
+mod registry;
 mod replica_lag;
 mod replica_port;
 mod reservation;
@@ -161,6 +162,7 @@ pub(crate) struct EngineShared {
     catalog: RwLock<Catalog>,
     random: Mutex<fastrand::Rng>,
     state_claims: state_claims::StateClaims,
+    coordinators: registry::Registry,
 }
 
 /// The threads to join when the engine closes.
@@ -207,6 +209,11 @@ pub enum SpawnError {
 }
 
 impl Engine {
+    /// The coordinators of a standalone engine's transactions.
+    pub(crate) fn coordinators(&self) -> &registry::Registry {
+        &self.shared.coordinators
+    }
+
     /// Returns a builder for an engine on `data_directory`, with the default configuration.
     #[must_use]
     pub fn builder(data_directory: impl Into<PathBuf>) -> EngineBuilder {

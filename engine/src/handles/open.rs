@@ -614,6 +614,7 @@ impl Plan {
             counters: self.counters,
             catalog: RwLock::new(catalog),
             state_claims: Default::default(),
+            coordinators: Default::default(),
         };
         let running = Mutex::new(running);
         Engine {

@@ -9,6 +9,7 @@ use std::time::Duration;
 use palisade_engine_format::transaction::{Decision, TransactionId};
 use tokio::sync::{mpsc, oneshot};
 
+use super::commit_hold::{CommitHold, Held};
 use super::finisher::{Command, Finished, Finisher};
 use super::ledger::{self, Ledger, TransactionStatus};
 use super::participants::Participant;
@@ -30,6 +31,7 @@ pub struct Coordinator {
     pub(super) log: Partition,
     /// It has one command for each request in flight.
     pub(super) finisher: mpsc::UnboundedSender<Command>,
+    pub(super) hold: Arc<CommitHold>,
 }
 
 /// Who makes a request.
@@ -83,7 +85,8 @@ impl Coordinator {
     ) -> Result<Coordinator, StateError> {
         let table = TableHandle::open(&log, Purpose::Transactions).await?;
         let (finisher, commands) = mpsc::unbounded_channel();
-        let coordinator = Coordinator { table, log, finisher };
+        let hold = Arc::new(CommitHold::new(table.clone(), log.clone()));
+        let coordinator = Coordinator { table, log, finisher, hold };
         let finisher = Finisher::new(&coordinator, participants);
         coordinator.log.spawn(move |runtime| finisher.run(runtime, commands)).await;
         Ok(coordinator)
@@ -168,7 +171,7 @@ impl Coordinator {
     }
 
     /// Decides the session's transaction. After [`TransactionError::State`], the decision may have
-    /// been stored.
+    /// been stored. A commit waits while a backup [holds](Self::hold_commits) it.
     pub async fn end(
         &self,
         requester: Requester,
@@ -176,11 +179,27 @@ impl Coordinator {
         decision: Decision,
         renewal: Renewal,
     ) -> Result<(Outcome, Delivery), TransactionError> {
-        self.change(requester, move |record, _, moment| {
-            let record = record.as_mut().ok_or(TransactionError::Fenced)?;
-            Ok((record.decide(session, decision, renewal, moment)?, Vec::new()))
-        })
-        .await
+        loop {
+            let hold = self.hold.clone();
+            let decided = self.change(requester.clone(), move |record, _, moment| {
+                let record = record.as_mut().ok_or(TransactionError::Fenced)?;
+                let commits = (decision, record.phase) == (Decision::Commit, Phase::Open);
+                if commits && !hold.admit_commit() {
+                    return Ok((None, Vec::new()));
+                }
+                Ok((Some(record.decide(session, decision, renewal, moment)?), Vec::new()))
+            });
+            if let (Some(outcome), delivery) = decided.await? {
+                return Ok((outcome, delivery));
+            }
+            self.hold.wait().await?;
+        }
+    }
+
+    /// Makes new commits wait for at most `length`, while a backup takes its cut. A `length` of
+    /// zero ends the hold.
+    pub async fn hold_commits(&self, length: Duration) -> Result<Held, StateError> {
+        self.hold.hold(length).await
     }
 
     /// Aborts a transaction for an operator and fences its producer, unless the transaction is

@@ -16,6 +16,7 @@ use palisade_engine_io::runtime::Runtime;
 use tokio::sync::{mpsc, oneshot};
 
 use super::TransactionError;
+use super::commit_hold::CommitHold;
 use super::coordinator::{Coordinator, Renewal, Requester};
 use super::ledger::{self, Ledger, TransactionStatus};
 use super::participants::Participants;
@@ -67,6 +68,7 @@ pub(super) struct Finisher {
     /// A strong handle would keep the coordinator running for ever.
     commands: mpsc::WeakUnboundedSender<Command>,
     participants: Arc<dyn Participants>,
+    hold: Arc<CommitHold>,
 }
 
 impl Finisher {
@@ -76,6 +78,7 @@ impl Finisher {
             log: coordinator.log.clone(),
             commands: coordinator.finisher.downgrade(),
             participants,
+            hold: coordinator.hold.clone(),
         }
     }
 
@@ -99,6 +102,7 @@ impl Finisher {
                         for waiter in ending.waiters {
                             drop(waiter.send(finished.clone()));
                         }
+                        self.hold.wake();
                         if finished.is_err() {
                             let delivered = Some(delivered);
                             endings.insert(id, Ending { waiters: Vec::new(), delivered });
@@ -142,7 +146,8 @@ impl Finisher {
 
     fn coordinator(&self) -> Option<Coordinator> {
         let finisher = self.commands.upgrade()?;
-        Some(Coordinator { table: self.table.clone(), log: self.log.clone(), finisher })
+        let hold = self.hold.clone();
+        Some(Coordinator { table: self.table.clone(), log: self.log.clone(), finisher, hold })
     }
 
     fn attempt(

@@ -38,6 +38,7 @@
 //! [gaps](crate::RecordLayout::Gap). [`blocking::Transactions`](crate::blocking::Transactions) has
 //! the same calls for a program without an executor.
 
+pub(crate) mod commit_hold;
 #[doc(hidden)]
 pub mod coordinator;
 mod error;

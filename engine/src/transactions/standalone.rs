@@ -62,6 +62,7 @@ impl Transactions {
         }
         let local = Arc::new(LocalParticipants { engine: engine.clone(), groups });
         let coordinator = Coordinator::open(log, local.clone()).await?;
+        engine.coordinators().add(&coordinator.hold);
         let transactions = Transactions { coordinator, local };
         if let Err(error) = transactions.recover().await {
             transactions.close().await;

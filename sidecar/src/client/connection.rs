@@ -251,6 +251,9 @@ impl Connection {
                 self.version >= VERSION_18
             }
             Outgoing::Consumer(_) => self.version >= VERSION_12,
+            Outgoing::V14(RequestV14::Transfer { transfer, .. }) => {
+                self.version >= transfer.version()
+            }
             Outgoing::V14(_) => self.version >= VERSION_14,
             Outgoing::V17(request) => self.version >= request.version(),
         }
@@ -493,6 +496,7 @@ fn split_answer(frame: Bytes) -> Result<(u64, Reply, Payload), WireError> {
         let reply = match response {
             ResponseV14::Bounds(bounds) => Reply::Bounds(bounds),
             ResponseV14::Exported(marks) => Reply::Exported(marks),
+            ResponseV14::Cut(answer) => Reply::Cut(answer),
             ResponseV14::Shared(parts) => Reply::Shared(parts),
         };
         return Ok((number, reply, Payload { bytes, formats: Vec::new() }));

@@ -7,17 +7,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use palisade_engine::LogBounds;
-use palisade_engine::transactions::TIMEOUT_MAX;
-use palisade_engine::transfer::{Exported, split};
-use palisade_sidecar_metadata::rare_warning::RareWarning;
+use palisade_engine::transfer::{Exported, Held, split};
 use palisade_sidecar_metadata::wire::encoded::Reply;
-use palisade_sidecar_metadata::wire::reads::{RequestV14, Transfer};
+use palisade_sidecar_metadata::wire::reads::{CutAnswer, RequestV14, Transfer};
 use palisade_sidecar_metadata::wire::session::PartitionKey;
-use tokio::time::Instant;
 
 use super::connection::{Answer, Outgoing};
 use super::data_client::{bounds_of, unexpected};
-use super::{ClientError, DataClient, TransactionCalls};
+use super::{ClientError, DataClient};
 
 /// One partition of the stream with a given id.
 #[doc(hidden)]
@@ -39,29 +36,32 @@ impl TransferClient {
         }
     }
 
-    /// Beyond the client's deadline, this waits for a transaction that holds `from` back.
-    pub async fn export(&self, from: u64, bytes_max: u32) -> Result<Exported, ClientError> {
-        let give_up_at = Instant::now() + TIMEOUT_MAX;
-        let export = || self.call(Transfer::Export { from, bytes_max }, Bytes::new());
-        let mut answer = export().await;
-        let mut is_waiting = true;
-        let warning = RareWarning::default();
-        while is_waiting
-            && matches!(answer, Err(ClientError::NotServed { .. } | ClientError::Unknown { .. }))
-        {
-            let calls = TransactionCalls(self.client.clone());
-            let Ok(holder) = calls.holding_back(&self.stream, self.partition, from).await else {
-                break;
-            };
-            // The owner answers, so a transaction may have ended just now. That gets one attempt.
-            is_waiting = holder.is_some() && Instant::now() < give_up_at;
-            if is_waiting && warning.is_due() {
-                let TransferClient { stream, partition, .. } = self;
-                tracing::warn!("waiting for an open transaction in {stream}/{partition}");
-            }
-            answer = export().await;
+    pub async fn stable_offset(&self) -> Result<Option<u64>, ClientError> {
+        match self.call(Transfer::StableOffset, Bytes::new()).await?.0 {
+            Reply::Cut(CutAnswer::StableOffset(offset)) => Ok(offset),
+            _ => Err(unexpected("a stable offset")),
         }
-        let (reply, payload) = answer?;
+    }
+
+    /// The partition must be one of the coordinators' stream.
+    pub async fn hold_commits(&self, length: Duration) -> Result<Held, ClientError> {
+        let length_ms = length.as_millis().try_into().unwrap_or(u32::MAX);
+        match self.call(Transfer::HoldCommits { length_ms }, Bytes::new()).await?.0 {
+            Reply::Cut(CutAnswer::Held { mark, unfinished }) => Ok(Held { mark, unfinished }),
+            _ => Err(unexpected("the state of a coordinator")),
+        }
+    }
+
+    pub async fn export(&self, from: u64, bytes_max: u32) -> Result<Exported, ClientError> {
+        self.read(Transfer::Export { from, bytes_max }).await
+    }
+
+    pub async fn export_raw(&self, from: u64, bytes_max: u32) -> Result<Exported, ClientError> {
+        self.read(Transfer::ExportRaw { from, bytes_max }).await
+    }
+
+    async fn read(&self, export: Transfer) -> Result<Exported, ClientError> {
+        let (reply, payload) = self.call(export, Bytes::new()).await?;
         match (reply, split(payload.bytes)) {
             (Reply::Exported([purged, cleaned, horizon]), Ok(batches)) => {
                 Ok(Exported { batches, purged, cleaned, horizon })

@@ -15,7 +15,7 @@ use palisade_sidecar::client::DataClient;
 use palisade_testkit::{Check, Cluster, Member};
 use palisade_workload::pace::Pace;
 use palisade_workload::target::{ADMIN_DEADLINE, until};
-use palisade_workload::transfers::history::{Place, Records, TransferFault, Violation};
+use palisade_workload::transfers::history::{Place, Records, Violation};
 use palisade_workload::transfers::{
     INPUT, OUTPUT, PLACES, TRIMMED, TransferWorkload, read_position, read_whole,
 };
@@ -150,9 +150,8 @@ pub(crate) async fn check_restored(
         // Only the streams of one backup are one cut.
         if place == OUTPUT && sources[INPUT.stream] == sources[OUTPUT.stream] {
             let position = until(async || read_position(&node::new_client(cluster)).await).await?;
-            let found = workload.history().check_processed([INPUT, OUTPUT], position, &records);
-            // A backup reads the positions first, so a restored group may repeat inputs.
-            violations.extend(found.into_iter().filter(|it| it.0 == TransferFault::Skipped));
+            let history = workload.history();
+            violations.extend(history.check_processed([INPUT, OUTPUT], position, &records));
         }
         report(cluster, "after a restore", violations);
     }

@@ -4,20 +4,24 @@
 //! before the end of any log. That is a group's position, a queue's state, and a log's start. The
 //! result of such a record was appended before it was done, and so lies below an end that is read
 //! later. If a copy has to take in a later deletion, all ends are read again.
+//!
+//! If the logs have transactions, positions and ends are read while no transaction commits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
+use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use palisade_object_store::Listing;
+use palisade_sidecar_metadata::state::GROUPS_SUFFIX;
 use tokio::sync::Semaphore;
 
 use crate::BackupError::{self, Refused};
 use crate::copy::{CopyError, Copying, LogCopy};
 use crate::error::describe;
 use crate::lock::{Holder, Lock};
-use crate::log::Log;
+use crate::log::{Log, Stable};
 use crate::manifest::{Manifest, SavedStream};
 use crate::object_sizes::ObjectSizes;
 use crate::repository::Repository;
@@ -28,6 +32,10 @@ use crate::{LARGE_COPIES_MAX, LOGS_AT_ONCE, Result, Summary, run_all};
 const LOOKUPS_AT_ONCE: usize = 256;
 /// How often the ends are read. Each pass copies only the records since the pass before.
 const PASSES_MAX: usize = 8;
+/// The longest that commits wait during each attempt at a cut. They go on as soon as it is taken.
+const HOLDS_MS: [u64; 5] = [500, 1_000, 2_000, 4_000, 8_000];
+/// From this hold on, a commit that some partition lacks counts as stuck, and is not waited for.
+const STUCK_HOLD_MS: u64 = 2_000;
 
 pub(crate) async fn create(
     repository: &Repository,
@@ -78,13 +86,20 @@ async fn save(
     description: Description,
     mut manifest: Manifest,
 ) -> Result<Manifest> {
-    let Description { source: name, mut notes, streams, mut omitted, is_uncertain } = description;
+    let Description {
+        source: name,
+        mut notes,
+        streams,
+        mut omitted,
+        is_uncertain,
+        has_coordinators,
+    } = description;
     shared.lock.hold().await?;
     let listing = shared.repository.list_objects().await?;
     let mut cut = Cut::default();
     cut.add(source, streams, &listing).await?;
     let mut moved = Vec::new();
-    for _ in 0..PASSES_MAX {
+    for pass in 1..=PASSES_MAX {
         let failures = cut.failures();
         // A result may have gone to a stream or a partition that is newer than the description.
         match source.describe(&manifest.chosen).await {
@@ -94,6 +109,15 @@ async fn save(
             }
         }
         cut.read_ends(source).await?;
+        if cut.any_log(LogCopy::has_transactions) {
+            cut.read_between_commits(source).await?;
+            // The new positions may count a result that has gone to a new stream or partition.
+            if pass < PASSES_MAX
+                && source.describe(&manifest.chosen).await.is_ok_and(|now| cut.lacks(&now))
+            {
+                continue;
+            }
+        }
         moved = cut.copy(shared).await?;
         // A log may have failed because it was replaced, which the next description shows.
         if moved.is_empty() && cut.failures().is_subset(&failures) {
@@ -103,9 +127,14 @@ async fn save(
     notes.extend(moved.iter().map(|name| {
         format!(
             "{name} kept deleting records during the backup; what its consumers made of the last \
-             of them may be missing"
+             of them may be missing, and so may parts of the last transactions"
         )
     }));
+    if has_coordinators && cut.any_log(|copy| copy.stable == Stable::Unknown) {
+        let note = "a node runs release 0.4.0, so the transactions that ran during the backup may \
+                    be torn; take another backup after the upgrade";
+        notes.push(note.to_owned());
+    }
     let (streams, mut failed) = cut.finish();
     omitted.retain(|(name, _)| {
         streams.iter().all(|it| it.name != *name) && failed.iter().all(|it| it.0 != *name)
@@ -152,6 +181,12 @@ struct StreamCopy {
     failure: OnceLock<BackupError>,
 }
 
+impl StreamCopy {
+    fn fail(&self, why: &str) {
+        self.failure.get_or_init(|| Refused(format!("cannot save {}: {why}", self.saved.name)));
+    }
+}
+
 impl Cut {
     /// Takes in the logs that the cut lacks, and reads everything that says which of their records
     /// are done.
@@ -171,20 +206,17 @@ impl Cut {
         let mut logs = Vec::new();
         for (mut saved, its_logs) in described {
             let partitions = std::mem::take(&mut saved.partitions);
+            let has_groups = saved.has_groups;
             let at = known.get(&saved.name).copied().unwrap_or_else(|| {
                 streams.push(StreamCopy { saved, ..StreamCopy::default() });
                 streams.len() - 1
             });
+            streams[at].saved.has_groups |= has_groups;
             let new =
                 its_logs.into_iter().zip(partitions).filter(|it| streams[at].ids.insert(it.0.id()));
             logs.extend(new.map(|it| (at, it)));
         }
-        let positions =
-            streams[known.len()..].iter_mut().map(|StreamCopy { saved, failure, .. }| {
-                let failure = &*failure;
-                unless_failed(failure, async move { Ok(source.read_positions(saved).await?) })
-            });
-        run_all(positions.collect(), LOOKUPS_AT_ONCE).await?;
+        read_positions(source, &mut streams[known.len()..]).await?;
         let starts = logs.into_iter().map(|(at, (log, saved))| {
             let is_queue = streams[at].saved.queue.is_some();
             let begin =
@@ -194,6 +226,67 @@ impl Cut {
         for (at, copy) in run_all(starts.collect(), LOOKUPS_AT_ONCE).await?.into_iter().flatten() {
             streams[at].logs.push(copy);
         }
+        Ok(())
+    }
+
+    /// Returns whether the site has logs or groups that the cut has not taken in.
+    fn lacks(&self, description: &Description) -> bool {
+        let known = BTreeMap::from_iter(self.0.iter().map(|stream| (&stream.saved.name, stream)));
+        description.streams.iter().any(|(saved, logs)| {
+            known.get(&saved.name).is_none_or(|known| {
+                (saved.has_groups && !known.saved.has_groups)
+                    || logs.iter().any(|log| !known.ids.contains(&log.id()))
+            })
+        })
+    }
+
+    /// Reads all positions and ends again, while the coordinators decide no commit. The streams that
+    /// may have a part of a transaction all the same drop out.
+    async fn read_between_commits(&mut self, source: &dyn Source) -> Result<()> {
+        let mut problem = "transactions kept committing while its cut was taken".to_owned();
+        for length_ms in HOLDS_MS {
+            let before = match source.hold_commits(Duration::from_millis(length_ms)).await {
+                Ok(Some(held)) => held,
+                Ok(None) => {
+                    // The copies then wait for the open transactions, so that no result is skipped.
+                    self.logs().for_each(|(copy, _)| copy.stable = Stable::Unknown);
+                    return Ok(());
+                }
+                Err(error) => {
+                    problem = describe(&error);
+                    break;
+                }
+            };
+            read_positions(source, &mut self.0).await?;
+            self.read_ends(source).await?;
+            let after = match source.hold_commits(Duration::ZERO).await {
+                Ok(held) => held.unwrap_or_default(),
+                Err(error) => {
+                    problem = describe(&error);
+                    continue;
+                }
+            };
+            if !before.iter().map(|held| held.mark).eq(after.iter().map(|held| held.mark)) {
+                continue;
+            }
+            if before.is_empty() {
+                let why = "it has an open transaction, and no coordinator runs that knows its end";
+                self.streams_with(LogCopy::has_open_transaction).for_each(|torn| torn.fail(why));
+                return Ok(());
+            }
+            let unfinished = before.iter().flat_map(|held| &held.unfinished);
+            let names = unfinished.map(|name| name.strip_suffix(GROUPS_SUFFIX).unwrap_or(name));
+            let names = BTreeSet::from_iter(names);
+            let torn =
+                self.streams_with(|_| true).filter(|stream| names.contains(&*stream.saved.name));
+            let torn = Vec::from_iter(torn);
+            if torn.is_empty() || length_ms >= STUCK_HOLD_MS {
+                let why = "a commit has not reached all of its partitions; see `transaction list`";
+                torn.into_iter().for_each(|stream| stream.fail(why));
+                return Ok(());
+            }
+        }
+        self.streams_with(LogCopy::has_transactions).for_each(|stream| stream.fail(&problem));
         Ok(())
     }
 
@@ -213,7 +306,14 @@ impl Cut {
                 Err(error) => _ = failure.get_or_init(|| error),
             }
         }
-        Ok(())
+        // This follows the ends, so that it notices a log's first transaction below them.
+        let lookups = self.logs().map(|(copy, failure)| {
+            unless_failed(failure, async {
+                copy.stable = copy.log.stable().await?;
+                Ok(())
+            })
+        });
+        run_all(lookups.collect(), LOOKUPS_AT_ONCE).await.map(drop)
     }
 
     /// Returns the streams whose copies have taken in deletions from after the cut.
@@ -257,6 +357,16 @@ impl Cut {
             .collect()
     }
 
+    /// Returns the streams that have not failed, and that have such a log.
+    fn streams_with(&self, is_such: fn(&LogCopy) -> bool) -> impl Iterator<Item = &StreamCopy> {
+        let healthy = self.0.iter().filter(|stream| stream.failure.get().is_none());
+        healthy.filter(move |stream| stream.logs.iter().any(is_such))
+    }
+
+    fn any_log(&self, is_such: fn(&LogCopy) -> bool) -> bool {
+        self.streams_with(is_such).next().is_some()
+    }
+
     /// Returns the logs of the streams that have not failed.
     fn logs(&mut self) -> impl Iterator<Item = (&mut LogCopy, &OnceLock<BackupError>)> {
         let healthy = self.0.iter_mut().filter(|it| it.failure.get().is_none());
@@ -265,6 +375,14 @@ impl Cut {
             logs.iter_mut().map(move |copy| (copy, failure))
         })
     }
+}
+
+async fn read_positions(source: &dyn Source, streams: &mut [StreamCopy]) -> Result<()> {
+    let lookups = streams.iter_mut().map(|StreamCopy { saved, failure, .. }| {
+        let failure = &*failure;
+        unless_failed(failure, async move { Ok(source.read_positions(saved).await?) })
+    });
+    run_all(lookups.collect(), LOOKUPS_AT_ONCE).await.map(drop)
 }
 
 /// Runs a step of a stream that has not failed yet. Only the archive's errors end the backup.

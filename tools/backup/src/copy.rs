@@ -5,20 +5,22 @@
 //! is like a replica that catches up (`docs/PROTOCOL.md#compaction`).
 
 use futures_util::future::join;
+use palisade_engine::transfer::Exported;
 use palisade_engine::{LogBounds, Offset, StoredBatch};
 use palisade_object_store::Listing;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::error::Context;
 use crate::lock::Lock;
-use crate::log::Log;
+use crate::log::{Log, Stable};
 use crate::manifest::SavedLog;
 use crate::object::{Object, digest};
 use crate::object_sizes::ObjectSizes;
 use crate::repository::Repository;
+use crate::tail::Tail;
 use crate::{BackupError, Result};
 
-const READ_BYTES: u32 = 1 << 20;
+pub(crate) const READ_BYTES: u32 = 1 << 20;
 /// How often a copy starts again with a later end before its log is given up.
 const RESTARTS_MAX: usize = 30;
 
@@ -57,6 +59,10 @@ pub(crate) struct LogCopy {
     bounds: LogBounds,
     next: u64,
     end: u64,
+    /// The stable offset at the cut.
+    pub(crate) stable: Stable,
+    /// It exists once the copy has passed the stable offset, and holds for this end only.
+    tail: Option<Tail>,
     /// The size of the objects so far.
     bytes: u64,
     /// The copy holds no record that one below this offset has replaced.
@@ -82,6 +88,8 @@ impl LogCopy {
             is_queue,
             next: 0,
             end: 0,
+            stable: Stable::NoTransactions,
+            tail: None,
             bytes: 0,
             cleaned: u64::MAX,
             is_overtaken: false,
@@ -93,6 +101,22 @@ impl LogCopy {
 
     pub(crate) fn is_compacted(&self) -> bool {
         self.saved.settings.compaction.is_some()
+    }
+
+    pub(crate) fn has_transactions(&self) -> bool {
+        matches!(self.stable, Stable::Below(_))
+    }
+
+    pub(crate) fn has_open_transaction(&self) -> bool {
+        self.stable_end() < self.end
+    }
+
+    /// Returns the offset at which the tail starts.
+    fn stable_end(&self) -> u64 {
+        match self.stable {
+            Stable::Below(offset) => offset.min(self.end),
+            Stable::NoTransactions | Stable::Unknown => self.end,
+        }
     }
 
     pub(crate) fn records_left(&self) -> u64 {
@@ -111,6 +135,15 @@ impl LogCopy {
 
     /// Moves the end to the log's committed end.
     pub(crate) async fn cut(&mut self) -> Result<()> {
+        // The transactions that the last cut has left out may belong to this one.
+        if let Some(tail) = self.tail.take() {
+            let dropped = self.saved.objects.split_off(tail.objects_before);
+            self.next =
+                dropped.first().map_or(self.next, |first| first.start.max(self.saved.start));
+            self.bytes -= dropped.iter().map(|object| object.bytes).sum::<u64>();
+            self.known.extend(dropped);
+            self.known.sort_unstable_by_key(|object| (object.start, object.end));
+        }
         self.check_log().await?;
         self.set_end(self.bounds.watermarks.committed.0);
         Ok(())
@@ -165,6 +198,7 @@ impl LogCopy {
         self.next = self.saved.start;
         self.end = self.bounds.watermarks.committed.0;
         self.saved.state_end = self.is_queue.then_some(self.end);
+        self.tail = None;
         self.bytes = 0;
         self.cleaned = u64::MAX;
         self.is_overtaken = false;
@@ -208,7 +242,8 @@ impl LogCopy {
         }
         let mut batches = Vec::new();
         let mut bytes = 0;
-        let mut is_cleaned = false;
+        // A later backup must not reuse an object that lacks records which the log may show.
+        let mut is_partial = false;
         let mut is_complete = self.next >= self.end;
         while !is_complete {
             if bytes >= u64::from(READ_BYTES) / 2 && permit.is_none() {
@@ -216,16 +251,23 @@ impl LogCopy {
                 *permit = shared.large_copies.acquire().await.ok();
             }
             let from = self.next;
-            let read = self.log.export(from, READ_BYTES).await?;
-            let Some(read) = read.filter(|it| it.purged <= from.max(self.cleaned)) else {
+            let read = self.read().await?;
+            let Some((read, has_hidden)) =
+                read.filter(|(read, _)| read.purged <= from.max(self.cleaned))
+            else {
                 self.is_overtaken = true;
                 return Ok(None);
             };
             // The records that have replaced the missing ones lie below the horizon.
-            self.has_moved |= read.horizon > self.end;
+            self.has_moved |= read.horizon > self.stable_end();
             self.end = self.end.max(read.horizon);
+            if let Stable::Below(offset) = &mut self.stable {
+                *offset = read.horizon.max(*offset);
+            }
             self.cleaned = self.cleaned.min(read.cleaned.max(from));
-            is_cleaned |= read.horizon > 0;
+            is_partial |= read.horizon > 0 || has_hidden;
+            // The tail has objects of its own, so that those before it can be reused.
+            let end = if self.tail.is_some() { self.end } else { self.stable_end() };
             for batch in read.batches {
                 if self.next != self.saved.start && self.next != batch.base_offset().0 {
                     self.is_overtaken = true;
@@ -234,13 +276,13 @@ impl LogCopy {
                 self.next = batch.next_offset().0;
                 bytes += batch.bytes().len() as u64;
                 batches.push(batch);
-                is_complete = self.next >= self.end || sizes.ends_at(self.next, bytes, &self.known);
+                is_complete = self.next >= end || sizes.ends_at(self.next, bytes, &self.known);
                 if is_complete {
                     break;
                 }
             }
         }
-        let Some(object) = Object::of(self.log.id(), &batches, is_cleaned) else { return Ok(None) };
+        let Some(object) = Object::of(self.log.id(), &batches, is_partial) else { return Ok(None) };
         let from = self.known.partition_point(|it| it.start < object.start);
         let mut candidates = self.known[from..].iter().take_while(|it| it.start == object.start);
         Ok(Some(match candidates.find(|it| it.has_same_batches(object)) {
@@ -249,7 +291,22 @@ impl LogCopy {
         }))
     }
 
+    /// Returns the next batches, and whether records of transactions were left out of them.
+    async fn read(&mut self) -> Result<Option<(Exported, bool)>> {
+        if self.tail.is_none() && self.next < self.stable_end() {
+            return Ok(self.log.export(self.next, READ_BYTES).await?.map(|read| (read, false)));
+        }
+        if self.tail.is_none() {
+            let objects = self.saved.objects.len();
+            self.tail = Tail::scan(&self.log, self.next..self.end, objects).await?;
+        }
+        let Some(tail) = &self.tail else { return Ok(None) };
+        tail.export(&self.log, self.next).await
+    }
+
     async fn find_reusable(&self, sizes: ObjectSizes) -> Result<Option<Object>> {
+        // In the tail, another backup may have saved a transaction that this one leaves out.
+        let end = self.stable_end();
         let earlier = &self.known[..self.known.partition_point(|it| it.start <= self.next)];
         for object in earlier.iter().rev() {
             if object.start < self.next && self.next != self.saved.start {
@@ -258,8 +315,8 @@ impl LogCopy {
             // An object that is mostly trimmed would keep the deleted records in every backup.
             if object.last != 0
                 && self.next <= object.start.midpoint(object.end)
-                && (self.next + 1..=self.end).contains(&object.end)
-                && sizes.is_worth_keeping(*object, self.end - object.end)
+                && (self.next + 1..=end).contains(&object.end)
+                && sizes.is_worth_keeping(*object, end - object.end)
                 && let Some(read) = self.log.export(object.end - 1, 1).await?
                 && (read.horizon, digest(&read.batches[..1])) == (0, object.last)
             {

@@ -1,6 +1,7 @@
 //! Incremental backups of a running cluster or standalone engine, to a directory or to S3.
 //!
 //! A backup is one cut through all logs, with every record that was committed before it began.
+//! It has each transaction whole, with its positions, or not at all.
 //! Calls must run on a tokio runtime. They use its timers to wait for a busy engine or a `prune`.
 //! Without the default feature `cluster`, the crate does not depend on `palisade-sidecar`.
 //!
@@ -55,6 +56,7 @@ mod repository;
 mod restore;
 mod site;
 mod standalone;
+mod tail;
 #[cfg(test)]
 mod tests;
 

@@ -15,6 +15,16 @@ use crate::error::Context;
 
 const BUSY_ATTEMPTS_MAX: usize = 10_000;
 
+/// What a log says about its transactions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Stable {
+    NoTransactions,
+    /// The transactions that have batches below this offset have ended.
+    Below(u64),
+    /// The log's owner runs release 0.4.0 or an earlier one.
+    Unknown,
+}
+
 pub(crate) enum Log {
     Local(LocalLog),
     #[cfg(feature = "cluster")]
@@ -115,14 +125,41 @@ impl Log {
         }
     }
 
+    pub(crate) async fn stable(&self) -> Result<Stable> {
+        let offset = match self {
+            Log::Local(log) => transfer::stable_offset(&log.partition()).map(|offset| offset.0),
+            #[cfg(feature = "cluster")]
+            Log::Remote(log) => match log.stable_offset().await {
+                Err(ClientError::NodeTooOld { .. }) => return Ok(Stable::Unknown),
+                offset => offset.cannot("read", self)?,
+            },
+        };
+        Ok(offset.map_or(Stable::NoTransactions, Stable::Below))
+    }
+
     /// Returns `None` if the log no longer has the offset, or was closed.
     pub(crate) async fn export(&self, from: u64, bytes_max: u32) -> Result<Option<Exported>> {
+        self.read(from, bytes_max, false).await
+    }
+
+    /// Like [`export`](Self::export), with the batches of open and aborted transactions.
+    pub(crate) async fn export_raw(&self, from: u64, bytes_max: u32) -> Result<Option<Exported>> {
+        self.read(from, bytes_max, true).await
+    }
+
+    async fn read(&self, from: u64, bytes_max: u32, is_raw: bool) -> Result<Option<Exported>> {
         use ReadError::{BelowLogStart, BeyondEnd, Closed};
 
         let read = match self {
             Log::Local(it) => {
-                let partition = it.partition();
-                let export = || transfer::export(&partition, Offset(from), bytes_max as usize);
+                let partition = &it.partition();
+                let export = || async move {
+                    if is_raw {
+                        transfer::export_raw(partition, Offset(from), bytes_max as usize).await
+                    } else {
+                        transfer::export(partition, Offset(from), bytes_max as usize).await
+                    }
+                };
                 let read = match unless_busy(export).await {
                     Err(BelowLogStart { .. } | BeyondEnd { .. } | Closed) => return Ok(None),
                     read => read.cannot("read", self)?,
@@ -131,12 +168,19 @@ impl Log {
                 Exported { batches: read.batches.iter().map(StoredBatch::copied).collect(), ..read }
             }
             #[cfg(feature = "cluster")]
-            Log::Remote(it) => match it.export(from, bytes_max).await {
-                Err(ClientError::Data(
-                    DataError::BelowLogStart { .. } | DataError::BeyondEnd { .. },
-                )) => return Ok(None),
-                read => read.cannot("read", self)?,
-            },
+            Log::Remote(log) => {
+                let read = if is_raw {
+                    log.export_raw(from, bytes_max).await
+                } else {
+                    log.export(from, bytes_max).await
+                };
+                match read {
+                    Err(ClientError::Data(
+                        DataError::BelowLogStart { .. } | DataError::BeyondEnd { .. },
+                    )) => return Ok(None),
+                    read => read.cannot("read", self)?,
+                }
+            }
         };
         Ok(Some(read).filter(|it| !it.batches.is_empty()))
     }

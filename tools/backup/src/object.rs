@@ -24,7 +24,8 @@ pub(crate) struct Object {
     pub(crate) end: u64,
     pub(crate) bytes: u64,
     digest: u64,
-    /// The digest of the last batch, or 0 if compaction may have changed the batches.
+    /// The digest of the last batch, or 0 if compaction may have changed the batches, or if they
+    /// lack the records of a transaction that was still open.
     pub(crate) last: u64,
 }
 
@@ -33,7 +34,7 @@ impl Object {
     pub(crate) fn of(
         log: (u128, u32),
         batches: &[StoredBatch],
-        is_compacted: bool,
+        is_partial: bool,
     ) -> Option<Object> {
         Some(Object {
             log,
@@ -41,7 +42,7 @@ impl Object {
             end: batches.last()?.next_offset().0,
             bytes: batches.iter().map(|it| it.bytes().len() as u64).sum(),
             digest: digest(batches),
-            last: if is_compacted { 0 } else { digest(&batches[batches.len() - 1..]) },
+            last: if is_partial { 0 } else { digest(&batches[batches.len() - 1..]) },
         })
     }
 

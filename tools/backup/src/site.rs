@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::future::ready;
+use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use futures_util::future::BoxFuture;
+use palisade_engine::transfer::Held;
 use palisade_engine::{Engine, PartitionId};
 #[cfg(feature = "cluster")]
 use palisade_sidecar::{admin::AdminClient, client::DataClient};
@@ -28,11 +30,7 @@ impl Site {
 
     /// A cluster. A call survives an outage that is shorter than the deadline of `client`.
     #[cfg(feature = "cluster")]
-    pub fn cluster(
-        admin: AdminClient,
-        client: DataClient,
-        admin_deadline: std::time::Duration,
-    ) -> Site {
+    pub fn cluster(admin: AdminClient, client: DataClient, admin_deadline: Duration) -> Site {
         Site(Box::new(crate::cluster::Cluster { admin, client, deadline: admin_deadline }))
     }
 }
@@ -53,6 +51,8 @@ pub(crate) struct Description {
     pub(crate) omitted: Vec<(String, BackupError)>,
     /// See [`Manifest::is_uncertain`](crate::manifest::Manifest::is_uncertain).
     pub(crate) is_uncertain: bool,
+    /// Whether a cluster has ever had a transactional producer.
+    pub(crate) has_coordinators: bool,
 }
 
 impl Description {
@@ -90,6 +90,10 @@ pub(crate) trait Source: Debug + Send + Sync {
     ) -> BoxFuture<'a, Option<Vec<Result<u64>>>> {
         Box::pin(ready(None))
     }
+
+    /// Makes new commits wait for at most `length`, or lets them go on if that is zero. Returns the
+    /// state of each coordinator, or `None` if one runs release 0.4.0.
+    fn hold_commits(&self, length: Duration) -> BoxFuture<'_, Result<Option<Vec<Held>>>>;
 
     /// Reports a complete backup of all streams, for the site's metrics.
     fn record_backup(&self, _began: DateTime<Utc>) -> BoxFuture<'_, Result<()>> {

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::WireError;
 use super::consumers::ConsumerResponse;
 use super::data::{Request, Response, split, split_as};
-use super::reads::{Bounds, SharedPart};
+use super::reads::{Bounds, CutAnswer, SharedPart};
 use super::transactions::ResponseV17;
 use super::version::VERSION_11;
 
@@ -41,6 +41,7 @@ pub enum Reply {
     Bounds(Bounds),
     Shared(Vec<SharedPart>),
     Exported([u64; 3]),
+    Cut(CutAnswer),
     Transaction(ResponseV17),
 }
 

@@ -6,6 +6,8 @@
 
 #![expect(missing_docs, reason = "internal to the sidecar")]
 
+use std::collections::BTreeSet;
+
 use palisade_engine::groups::CommitOrder;
 use palisade_engine::{Epoch, LogBounds, Offset};
 use palisade_engine_format::EpochStart;
@@ -15,6 +17,7 @@ use super::consumers::{ConsumerCall, ConsumerRequest};
 use super::data::{ReadAnswer, ReadRequest, Watermarks};
 use super::encoded::BatchFormat;
 use super::session::PartitionKey;
+use super::version::{VERSION_14, VERSION_18};
 
 /// The most epochs in one response, which keeps it below the limit of a head. Older epochs are left
 /// out, as if they had been trimmed.
@@ -46,8 +49,39 @@ pub enum RequestV14<C = ConsumerCall> {
 /// A call of [`palisade_engine::transfer`]. Batches follow the head as they are stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Transfer {
-    Export { from: u64, bytes_max: u32 },
-    Import { start: u64 },
+    Export {
+        from: u64,
+        bytes_max: u32,
+    },
+    Import {
+        start: u64,
+    },
+    ExportRaw {
+        from: u64,
+        bytes_max: u32,
+    },
+    StableOffset,
+    /// A call to a coordinator of transactions. A length of 0 ends the hold.
+    HoldCommits {
+        length_ms: u32,
+    },
+}
+
+impl Transfer {
+    /// Returns the wire version that the node must support.
+    pub fn version(self) -> u8 {
+        match self {
+            Transfer::Export { .. } | Transfer::Import { .. } => VERSION_14,
+            _ => VERSION_18,
+        }
+    }
+}
+
+/// The answer to one of the calls with which a backup takes its cut (version 18).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CutAnswer {
+    StableOffset(Option<u64>),
+    Held { mark: u64, unfinished: BTreeSet<String> },
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -110,6 +144,7 @@ pub enum ResponseV14 {
     Shared(Vec<SharedPart>),
     /// The marks `purged`, `cleaned` and `horizon`.
     Exported([u64; 3]),
+    Cut(CutAnswer),
 }
 
 /// The engine's [`LogBounds`]. An older node reports no epochs.
@@ -189,6 +224,11 @@ mod tests {
 
         assert_eq!(encode(Transfer::Export { from: 5, bytes_max: 6 }), [14, 4, 7, 3, 0, 5, 6]);
         assert_eq!(encode(Transfer::Import { start: 5 }), [14, 4, 7, 3, 1, 5]);
+        assert_eq!(encode(Transfer::ExportRaw { from: 5, bytes_max: 6 }), [14, 4, 7, 3, 2, 5, 6]);
+        assert_eq!(encode(Transfer::StableOffset), [14, 4, 7, 3, 3]);
+        assert_eq!(encode(Transfer::HoldCommits { length_ms: 5 }), [14, 4, 7, 3, 4, 5]);
+        let held = CutAnswer::Held { mark: 4, unfinished: ["s".to_owned()].into() };
+        assert_eq!(encode_as(14, &ResponseV14::Cut(held)), [14, 3, 1, 4, 1, 1, b's']);
         assert_eq!(encode_as(14, &ResponseV14::Exported([4, 5, 6])), [14, 2, 4, 5, 6]);
     }
 

@@ -54,6 +54,9 @@ impl Outbox {
             Reply::Exported(marks) => {
                 push_head(&mut self.open, VERSION_14, ticket.number, &ResponseV14::Exported(marks))
             }
+            Reply::Cut(answer) => {
+                push_head(&mut self.open, VERSION_14, ticket.number, &ResponseV14::Cut(answer))
+            }
             Reply::Shared(parts) => {
                 push_head(&mut self.open, VERSION_14, ticket.number, &ResponseV14::Shared(parts))
             }

@@ -457,7 +457,10 @@ impl<'a, C: Connection> Requests<'a, C> {
         payload: Bytes,
     ) -> Result<(), DataError> {
         self.check_access(ticket, key, |stream| match transfer {
-            Transfer::Export { .. } => Action::Consume(stream),
+            Transfer::Export { .. } | Transfer::ExportRaw { .. } | Transfer::StableOffset => {
+                Action::Consume(stream)
+            }
+            Transfer::HoldCommits { .. } => Action::ViewStatus,
             Transfer::Import { .. } => Action::Administer,
         })?;
         let work =

@@ -2,22 +2,26 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
-use palisade_engine::Offset;
 use palisade_engine::error::{AppendError, ChangeError};
-use palisade_engine::transfer::{self, AppendTimes, Exported, ImportError};
+use palisade_engine::transfer::{self, AppendTimes, Exported, Held, ImportError};
+use palisade_engine::{Isolation, Offset};
 use palisade_sidecar_metadata::state::StreamRole;
 use palisade_sidecar_metadata::wire::data::{DataError, READ_BYTES_MAX, Response};
 use palisade_sidecar_metadata::wire::encoded::Reply;
-use palisade_sidecar_metadata::wire::reads::Transfer;
+use palisade_sidecar_metadata::wire::reads::{CutAnswer, Transfer};
 use palisade_sidecar_metadata::wire::session::PartitionKey;
 use tokio::sync::Semaphore;
 
+use super::consumer_calls::hosted;
 use super::convert::{append_failed, read_failed};
 use super::outbox::Batches;
 use super::shard_port::{ShardPort, TRANSACTION_WAIT};
+use crate::agent::consumers::Hosted;
+use crate::agent::consumers::errors::state_failed;
 
 pub(super) fn serve(
     port: Rc<ShardPort>,
@@ -27,28 +31,61 @@ pub(super) fn serve(
     // Only an import may keep memory while it waits.
     let payload = if matches!(transfer, Transfer::Import { .. }) { payload } else { Bytes::new() };
     Box::pin(async move {
+        let alone = |reply| (reply, Batches::default());
         let served = match transfer {
             Transfer::Export { from, bytes_max } => {
-                export(&port, key, from, bytes_max, budget).await
+                export(&port, key, Isolation::Stable, from, bytes_max, budget).await
             }
-            Transfer::Import { start } => {
-                import(&port, key, start, payload).await.map(|it| (it, Batches::default()))
+            Transfer::ExportRaw { from, bytes_max } => {
+                export(&port, key, Isolation::Raw, from, bytes_max, budget).await
+            }
+            Transfer::Import { start } => import(&port, key, start, payload).await.map(alone),
+            Transfer::StableOffset => stable_offset(&port, key).await.map(alone),
+            Transfer::HoldCommits { length_ms } => {
+                hold_commits(&port, key, Duration::from_millis(length_ms.into())).await.map(alone)
             }
         };
         served.unwrap_or_else(|error| (Response::Failed(error).into(), Batches::default()))
     })
 }
 
+async fn stable_offset(port: &ShardPort, key: PartitionKey) -> Result<Reply, DataError> {
+    // A replaced owner may not know that the log has transactions by now.
+    port.bounds(key, false).await?;
+    let stable = transfer::stable_offset(&*port.find_to_read(key)?);
+    Ok(Reply::Cut(CutAnswer::StableOffset(stable.map(|offset| offset.0))))
+}
+
+async fn hold_commits(
+    port: &ShardPort,
+    key: PartitionKey,
+    length: Duration,
+) -> Result<Reply, DataError> {
+    let partition = port.find_to_read(key)?;
+    if StreamRole::of(key.stream) == StreamRole::Groups
+        && let Hosted::Transactions(coordinator) = hosted(port, &partition)?
+    {
+        let Held { mark, unfinished } =
+            coordinator.hold_commits(length).await.map_err(state_failed)?;
+        return Ok(Reply::Cut(CutAnswer::Held { mark, unfinished }));
+    }
+    Err(DataError::Invalid {
+        reason: format!("{} stores no transactions", partition.name().stream),
+    })
+}
+
 async fn export(
     port: &ShardPort,
     key: PartitionKey,
+    isolation: Isolation,
     from: u64,
     bytes_max: u32,
     budget: Arc<Semaphore>,
 ) -> Result<(Reply, Batches), DataError> {
     let partition = port.find_to_read(key)?;
+    let held_back = partition.stable_offset()..partition.watermarks().committed;
     // A transaction may stay open for an hour, and the client may be gone long before.
-    if (partition.stable_offset()..partition.watermarks().committed).contains(&Offset(from)) {
+    if isolation == Isolation::Stable && held_back.contains(&Offset(from)) {
         tokio::select! {
             biased;
             ended = partition.wait_for(Offset(from)) => {
@@ -67,7 +104,11 @@ async fn export(
     if partition.watermarks().committed.0 <= from {
         port.bounds(key, false).await?;
     }
-    let exported = transfer::export(&partition, Offset(from), bytes_max as usize).await;
+    let exported = if isolation == Isolation::Raw {
+        transfer::export_raw(&partition, Offset(from), bytes_max as usize).await
+    } else {
+        transfer::export(&partition, Offset(from), bytes_max as usize).await
+    };
     let Exported { batches, purged, cleaned, horizon } =
         exported.map_err(|it| read_failed(it, true))?;
     let payloads = batches.iter().map(|it| it.bytes().clone()).collect();

@@ -10,13 +10,15 @@ use std::error::Error;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
+use palisade_engine::transfer::Held;
 use palisade_sidecar::admin::{
     AdminAnswer, AdminClient, AdminError, Catalog, CatalogEntry, RESTORING_LABEL, SafeguardChange,
     SafeguardRequest, StreamEntry,
 };
 use palisade_sidecar::client::{ClientError, DataClient, GroupClient, TransferClient};
 use palisade_sidecar::types::{CompactionConfig, GROUPS_SUFFIX, KAFKA_GROUPS_STREAM};
+use palisade_sidecar_metadata::state::{StreamRole, TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM};
 
 use crate::error::Context;
 use crate::log::Log;
@@ -48,7 +50,20 @@ impl Cluster {
         Log::Remote(self.partition(stream, stream_id, partition))
     }
 
+    async fn hold_all(&self, length: Duration) -> Result<Vec<Held>, ClientError> {
+        let stream_id = match self.client.known_stream_id(TRANSACTIONS_STREAM).await {
+            Ok(id) if StreamRole::of(id) == StreamRole::Groups => id,
+            Ok(_) | Err(ClientError::UnknownStream { .. }) => return Ok(Vec::new()),
+            Err(error) => return Err(error),
+        };
+        let holds = (0..TRANSACTION_PARTITIONS).map(|index| async move {
+            self.partition(TRANSACTIONS_STREAM, stream_id, index).hold_commits(length).await
+        });
+        join_all(holds).await.into_iter().collect()
+    }
+
     async fn add_groups(&self, saved: &mut SavedStream) -> Result<(), ClientError> {
+        saved.groups.clear();
         let groups = GroupClient::new(self.client.clone(), &saved.name);
         // A failed lookup must not pass for a stream without groups.
         self.client.watermarks(&format!("{}{GROUPS_SUFFIX}", saved.name), 0).await?;
@@ -81,6 +96,8 @@ impl Source for Cluster {
             catalog.streams.sort_unstable_by(|one, other| one.stream.name.cmp(&other.stream.name));
             let (groups, streams): (Vec<_>, Vec<_>) =
                 catalog.streams.iter().partition(|it| it.stores_groups);
+            description.has_coordinators =
+                groups.iter().any(|entry| entry.stream.name == TRANSACTIONS_STREAM);
             let groups = groups.iter().filter_map(|it| it.stream.name.strip_suffix(GROUPS_SUFFIX));
             let with_groups: BTreeSet<_> = groups.collect();
             for entry in streams {
@@ -109,6 +126,15 @@ impl Source for Cluster {
                 return Ok(());
             }
             self.add_groups(stream).await.cannot("read the groups of", &stream.name)
+        })
+    }
+
+    fn hold_commits(&self, length: Duration) -> BoxFuture<'_, Result<Option<Vec<Held>>>> {
+        Box::pin(async move {
+            match self.hold_all(length).await {
+                Err(ClientError::NodeTooOld { .. }) => Ok(None),
+                held => held.map(Some).cannot("reach", "the coordinators of its transactions"),
+            }
         })
     }
 

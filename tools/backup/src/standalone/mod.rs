@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use palisade_engine::error::ReadError;
-use palisade_engine::transfer::{self, Restoring};
+use palisade_engine::transfer::{self, Held, Restoring};
 use palisade_engine::{Engine, Partition, PartitionId};
 use palisade_sidecar_metadata::state::CompactionConfig;
 
@@ -61,6 +61,12 @@ impl Source for Engine {
                 }
             }
             Ok(description)
+        })
+    }
+
+    fn hold_commits(&self, length: Duration) -> BoxFuture<'_, Result<Option<Vec<Held>>>> {
+        Box::pin(async move {
+            transfer::hold_commits(self, length).await.map(Some).cannot("hold", "the commits")
         })
     }
 

@@ -5,6 +5,7 @@ mod cuts;
 mod prunes;
 mod random_histories;
 mod restores;
+mod transactions;
 
 use std::fs;
 use std::num::NonZeroUsize;
