@@ -15,8 +15,6 @@ mod operator;
 mod scratch;
 mod script;
 mod transfers;
-#[cfg(test)]
-mod transfers_tests;
 mod truth;
 
 use std::sync::{Arc, OnceLock};

@@ -1,6 +1,9 @@
 //! What the simulation adds to the transfers of `palisade torture`: trims, Kafka's processors, and
 //! the checks of each replica and of the restored streams.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::pin;
