@@ -116,7 +116,7 @@ async fn overlapping_transactions_are_whole_and_match_their_positions() {
         is_done.set(true);
     };
 
-    tokio::join!(join_all(["a", "b", "c"].map(|name| work(name))), check);
+    tokio::join!(join_all(["a", "b", "c"].map(work)), check);
 }
 
 #[tokio::test]
