@@ -4,19 +4,16 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
-use palisade_sidecar::admin::{
-    AdminAnswer, AdminChange, Adoption, ChangeRequest, CreateStreamRequest, SafeguardChange,
-    SafeguardRequest,
-};
+use palisade_sidecar::admin::{AdminAnswer, AdminChange, ChangeRequest, CreateStreamRequest};
 use palisade_sidecar::client::{AppendOptions, ProducerClient};
 use palisade_sidecar::types::{Duty, OperationId};
-use palisade_sidecar_metadata::state::NodeId;
 use palisade_testkit::{Check, Cluster, Fault};
 use palisade_workload::batch_of;
 use palisade_workload::log_workload::read_all;
 use palisade_workload::target::{ADMIN_DEADLINE, RECOVERY_WAIT, until};
 use tokio::time::sleep;
 
+use crate::adoption::adopt_all;
 use crate::node;
 use crate::operator::replace_after;
 
@@ -47,9 +44,7 @@ pub(crate) async fn jump_clocks(cluster: &Cluster) -> anyhow::Result<()> {
             sleep(TIME_LEARNT_WITHIN).await;
         }
     }
-    let owner = cluster.admin().partitions(Some(STREAM), ADMIN_DEADLINE).await?.remove(0).owner;
-    let owner = node::all(cluster).into_iter().find(|it| Some(it.to_string()) == owner);
-    cluster.inject(Fault::Kill, owner.context("the stream has no owner")?).await;
+    cluster.inject(Fault::Kill, node::owner_of(cluster, STREAM).await?).await;
     sleep(RETAINED_WITHIN).await;
     check_records(cluster, STREAM, 2 * RECORDS).await;
     has_finding(cluster, "clock_jumped").await
@@ -67,12 +62,7 @@ pub(crate) async fn restore_metadata(cluster: &Cluster) -> anyhow::Result<()> {
     create(cluster, CreateStreamRequest { retention_bytes: Some(1), ..stream(LIMITED, 3) }).await?;
     create(cluster, stream(MOVED, 1)).await?;
     write(cluster, MOVED).await?;
-    let snapshot = until(async || {
-        let streams = cluster.admin().streams(ADMIN_DEADLINE).await?;
-        ensure!(streams.iter().any(|it| it.name == MOVED), "the voter lags");
-        Ok(cluster.admin().snapshot(ADMIN_DEADLINE).await?)
-    });
-    let snapshot = snapshot.await?;
+    let snapshot = snapshot_with(cluster, MOVED).await?;
     let lift = AdminChange::AlterStream {
         name: LIMITED.to_owned(),
         expected_version: None,
@@ -94,11 +84,21 @@ pub(crate) async fn restore_metadata(cluster: &Cluster) -> anyhow::Result<()> {
         until(async || has_finding(cluster, code).await).await?;
     }
     check_not_replaced(cluster, stream(LATE, 1)).await?;
-    adopt(cluster, LATE).await?;
+    adopt_all(cluster).await?;
     for stream in [LIMITED, MOVED, LATE] {
         check_records(cluster, stream, RECORDS).await;
     }
     Ok(())
+}
+
+/// Returns a snapshot of the metadata that has the stream `name`.
+pub(crate) async fn snapshot_with(cluster: &Cluster, name: &str) -> anyhow::Result<Vec<u8>> {
+    until(async || {
+        let streams = cluster.admin().streams(ADMIN_DEADLINE).await?;
+        ensure!(streams.iter().any(|stream| stream.name == name), "the voter lags");
+        Ok(cluster.admin().snapshot(ADMIN_DEADLINE).await?.to_vec())
+    })
+    .await
 }
 
 /// The operator's last drain can outlast the faults, and a drained node takes no new replica.
@@ -110,7 +110,7 @@ pub(crate) async fn end_drains(cluster: &Cluster) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn stream(name: &str, replicas: u8) -> CreateStreamRequest {
+pub(crate) fn stream(name: &str, replicas: u8) -> CreateStreamRequest {
     CreateStreamRequest {
         name: name.to_owned(),
         replicas,
@@ -119,7 +119,7 @@ fn stream(name: &str, replicas: u8) -> CreateStreamRequest {
     }
 }
 
-async fn create(cluster: &Cluster, request: CreateStreamRequest) -> anyhow::Result<()> {
+pub(crate) async fn create(cluster: &Cluster, request: CreateStreamRequest) -> anyhow::Result<()> {
     change(cluster, AdminChange::CreateStream(request)).await
 }
 
@@ -129,7 +129,7 @@ async fn change(cluster: &Cluster, change: AdminChange) -> anyhow::Result<()> {
     until(async || admitted(cluster.admin().change(&request, ADMIN_DEADLINE).await?)).await
 }
 
-fn admitted(answer: AdminAnswer) -> anyhow::Result<()> {
+pub(crate) fn admitted(answer: AdminAnswer) -> anyhow::Result<()> {
     match answer {
         AdminAnswer::Admitted { .. } => Ok(()),
         answer => bail!("a change was not admitted: {answer:?}"),
@@ -178,26 +178,6 @@ async fn check_not_replaced(cluster: &Cluster, stream: CreateStreamRequest) -> a
         answer => bail!("the refusal does not name the remedy: {answer:?}"),
     })
     .await
-}
-
-async fn adopt(cluster: &Cluster, stream: &str) -> anyhow::Result<()> {
-    let mut replicas = Vec::new();
-    let mut id = None;
-    for entry in cluster.admin().nodes(ADMIN_DEADLINE).await? {
-        let member = node::all(cluster).into_iter().find(|it| it.to_string() == entry.name);
-        if let Some(replica) = member.and_then(|it| node::replica(it, stream)) {
-            replicas.push((NodeId(entry.id), vec![0]));
-            id = Some(replica.id().stream.0);
-        }
-    }
-    let uuid = uuid::Uuid::from_u128(id.context("no node has the stream")?);
-    let adoption = Adoption { uuid, name: stream.to_owned(), replicas, is_restoring: false };
-    admitted(
-        cluster
-            .admin()
-            .safeguard(&SafeguardRequest::new(SafeguardChange::Adopt(adoption)), RECOVERY_WAIT)
-            .await?,
-    )
 }
 
 async fn has_finding(cluster: &Cluster, code: &str) -> anyhow::Result<()> {

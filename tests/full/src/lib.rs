@@ -3,6 +3,7 @@
 //! Each node runs the Kafka broker, which the kit's clients use. The script adds the clients of
 //! `palisade torture`, an operator, backups, and the checks of liveness and truth.
 
+mod adoption;
 mod backups;
 mod calm;
 mod compaction;

@@ -4,12 +4,15 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 
+use anyhow::Context as _;
 use palisade_engine::Partition;
+use palisade_engine::status::PartitionStatus;
 use palisade_engine_format::rules::Rules;
 use palisade_kafka::{Broker, BrokerConfig};
 use palisade_sidecar::client::{DataClient, DataClientConfig};
 use palisade_sidecar::{NodeAgent, NodeConfig, NodeOptions};
 use palisade_testkit::{Cluster, Error, Member};
+use palisade_workload::target::ADMIN_DEADLINE;
 use tokio::sync::watch;
 
 use crate::kafka;
@@ -35,6 +38,18 @@ pub(crate) fn all(cluster: &Cluster) -> Vec<Member> {
 pub(crate) fn new_client(cluster: &Cluster) -> DataClient {
     let addresses = all(cluster).into_iter().map(|node| node.address().to_string());
     DataClient::new(DataClientConfig::new(addresses.collect()))
+}
+
+/// Returns the owner of the first partition of `stream`, as the voters know it.
+pub(crate) async fn owner_of(cluster: &Cluster, stream: &str) -> anyhow::Result<Member> {
+    let owner = cluster.admin().partitions(Some(stream), ADMIN_DEADLINE).await?.remove(0).owner;
+    let node = all(cluster).into_iter().find(|node| Some(node.to_string()) == owner);
+    node.with_context(|| format!("{stream} has no owner"))
+}
+
+/// Lists the replicas of a running node.
+pub(crate) fn replicas(node: &str) -> Option<Vec<PartitionStatus>> {
+    Some(RUNNING.with_borrow(|nodes| nodes.get(node)?.upgrade())?.engine()?.partitions())
 }
 
 /// Returns a running node's replica of the first partition of `stream`.

@@ -20,11 +20,11 @@ use crate::compaction::workload::Compacted;
 use crate::deletions::{Success, delete_before_an_outage};
 use crate::operator::{Operator, SINGLE, destroys_data};
 use crate::scratch::Scratch;
-use crate::transfers::Transfers;
+use crate::transfers::{Episode, Transfers, transfer_through};
 use crate::{calm, disasters, kafka, liveness, node, truth};
 
 /// The clients are slow, so that virtual time is cheap. They are hurried before each fault.
-const PACE: Duration = Duration::from_millis(300);
+pub(crate) const PACE: Duration = Duration::from_millis(300);
 
 /// What the script's own clients have reached.
 #[derive(Clone, Copy, Debug, Default)]
@@ -94,6 +94,7 @@ pub(crate) async fn run(
         2 => back_up_dying_jobs(cluster).await?,
         3..8 if !is_safety_only => calm::disturb_a_follower(cluster).await?,
         8..11 => delete_before_an_outage(cluster, Success::Admitted).await?,
+        11..16 if !has_transfers => transfer_through(cluster, Episode::choose()).await?,
         _ => {}
     }
     Ok(reached)

@@ -193,6 +193,13 @@ impl Cluster {
         copies
     }
 
+    /// Lets another program fill a member's disk until the member is healed. Unlike
+    /// [`Fault::FullDisk`], it leaves `free_bytes`, so the engine may still have its reserve.
+    pub fn fill_disk(&self, member: Member, free_bytes: u64) {
+        self.machine(member).fill_disk(free_bytes);
+        self.note(format!("the disk of {member} is filled, except for {free_bytes} bytes"));
+    }
+
     /// Ends the faults of a member, and starts its process if it has none.
     pub fn heal(&self, member: Member) {
         let ended = self.machine(member).heal();

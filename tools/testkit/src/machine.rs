@@ -95,6 +95,12 @@ impl Machine {
         copies
     }
 
+    pub(crate) fn fill_disk(&self, free_bytes: u64) {
+        let storage = self.hardware.storage();
+        storage.set_foreign_bytes(0);
+        storage.set_foreign_bytes(storage.space().available_bytes.saturating_sub(free_bytes));
+    }
+
     /// Returns the details that were chosen at random.
     pub(crate) fn inject(&mut self, fault: Fault) -> Option<String> {
         let hardware = self.hardware.clone();
@@ -163,6 +169,7 @@ impl Machine {
         set_dropping_large(network, self.member.host(), false);
         set_hung(storage, false);
         storage.set_capacity_bytes(CAPACITY_BYTES);
+        storage.set_foreign_bytes(0);
         self.set_delay(&DELAY_DEFAULT);
         self.shift_clock(-self.clock_ahead_s);
         self.hardware.group().resume();

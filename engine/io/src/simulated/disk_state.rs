@@ -53,6 +53,8 @@ pub(super) struct DiskState {
     pub(super) random: Rng,
     pub(super) faults: FaultPlan,
     pub(super) capacity_bytes: u64,
+    /// The space that other programs use.
+    pub(super) foreign_bytes: u64,
     pub(super) open_files_max: usize,
     /// The numbers of the handles dropped since the last `note_closed`.
     pub(super) closed: Rc<RefCell<Vec<u64>>>,
@@ -85,6 +87,7 @@ impl DiskState {
             random,
             faults: FaultPlan::default(),
             capacity_bytes: CAPACITY_BYTES_DEFAULT,
+            foreign_bytes: 0,
             open_files_max: usize::MAX,
             closed: Rc::default(),
             names: DirectoryTree::new(),
@@ -577,7 +580,7 @@ impl DiskState {
     pub(super) fn space(&self) -> DiskSpace {
         let used: u64 = self.files.values().map(FileContent::allocated_bytes).sum();
         DiskSpace {
-            available_bytes: self.capacity_bytes.saturating_sub(used),
+            available_bytes: self.capacity_bytes.saturating_sub(used + self.foreign_bytes),
             total_bytes: self.capacity_bytes,
         }
     }

@@ -183,6 +183,11 @@ impl SimulatedStorage {
         self.shared.state.borrow_mut().capacity_bytes = capacity_bytes;
     }
 
+    /// Sets how much of the file system other programs use.
+    pub fn set_foreign_bytes(&self, foreign_bytes: u64) {
+        self.shared.state.borrow_mut().foreign_bytes = foreign_bytes;
+    }
+
     /// Returns the free and total space.
     #[must_use]
     pub fn space(&self) -> DiskSpace {

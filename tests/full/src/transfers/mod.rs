@@ -1,6 +1,7 @@
-//! What the simulation adds to the transfers of `palisade torture`: trims, Kafka's processors, and
+//! What the simulation adds to the transfers of `palisade torture`: trims, Kafka's clients, and
 //! the checks of each replica and of the restored streams.
 
+mod episodes;
 #[cfg(test)]
 mod tests;
 
@@ -25,26 +26,29 @@ use palisade_workload::transfers::{
 use tokio::time::sleep;
 use uuid::Uuid;
 
+pub(crate) use self::episodes::{Episode, transfer_through};
 use crate::{kafka, node};
 
 pub(crate) struct Transfers<'a> {
     cluster: &'a Cluster,
     workload: Arc<TransferWorkload>,
     has_trims: bool,
-    kafka: Option<kafka::Processors>,
+    processors: Option<kafka::Processors>,
+    loads: kafka::Loads,
 }
 
 impl Transfers<'_> {
     pub(crate) fn new(cluster: &Cluster, workload: Arc<TransferWorkload>) -> Transfers<'_> {
-        let kafka = fastrand::bool().then(kafka::Processors::default);
-        Transfers { cluster, workload, has_trims: fastrand::bool(), kafka }
+        let has_trims = fastrand::bool();
+        let processors = fastrand::bool().then(kafka::Processors::new);
+        Transfers { cluster, workload, has_trims, processors, loads: kafka::Loads::new() }
     }
 
     /// Works until it is dropped.
     pub(crate) async fn run(&self, pace: &Pace) {
         let processing = async {
-            if let Some(kafka) = &self.kafka {
-                kafka.run(self.cluster, &self.workload, pace).await;
+            if let Some(processors) = &self.processors {
+                processors.run(self.cluster, &self.workload, pace).await;
             }
         };
         let trimming = async {
@@ -58,7 +62,7 @@ impl Transfers<'_> {
                 drop(self.trim(&client).await);
             }
         };
-        tokio::join!(processing, trimming, std::future::pending::<()>());
+        tokio::join!(processing, trimming, self.loads.run(self.cluster, pace));
     }
 
     /// Trims close to the end, which is often within an open transaction.
@@ -79,10 +83,13 @@ impl Transfers<'_> {
     }
 
     pub(crate) async fn wait_for_recovery(&self) -> anyhow::Result<()> {
-        let Some(kafka) = &self.kafka else { return Ok(()) };
-        let before = kafka.commits();
+        let processed = || self.processors.as_ref().map(kafka::Processors::commits);
+        let processed_before = processed();
+        let loaded_before = self.loads.commits();
         until(async || {
-            ensure!(kafka.commits() > before, "Kafka's processors are stuck");
+            let is_processing = processed_before.is_none() || processed() > processed_before;
+            ensure!(is_processing, "Kafka's processors are stuck");
+            ensure!(self.loads.commits() > loaded_before, "Kafka's loads are stuck");
             Ok(())
         })
         .await
@@ -91,9 +98,10 @@ impl Transfers<'_> {
     /// The clients must have ended, and their own check must have read the logs.
     pub(crate) async fn check(&self) {
         let checking = async {
-            if let Some(kafka) = &self.kafka {
-                report(self.cluster, "through Kafka", kafka.check(&self.workload).await?);
+            if let Some(processors) = &self.processors {
+                report(self.cluster, "through Kafka", processors.check(&self.workload).await?);
             }
+            report(self.cluster, "in Kafka's loads", self.loads.check().await?);
             for place in PLACES {
                 self.check_replicas(place).await?;
             }
@@ -147,16 +155,21 @@ pub(crate) async fn check_restored(
     promised: &BTreeMap<String, usize>,
     sources: &BTreeMap<String, String>,
 ) -> anyhow::Result<()> {
+    // Only the streams of one backup are one cut.
+    let mut cuts = BTreeMap::<_, Vec<_>>::new();
     for place in PLACES {
         let records = until(async || read_whole(&node::new_client(cluster), place).await).await?;
         let mut violations = workload.history().check_copy(place, &records, promised[place.stream]);
-        // Only the streams of one backup are one cut.
         if place == OUTPUT && sources[INPUT.stream] == sources[OUTPUT.stream] {
             let position = until(async || read_position(&node::new_client(cluster)).await).await?;
             let history = workload.history();
             violations.extend(history.check_processed([INPUT, OUTPUT], position, &records));
         }
         report(cluster, "after a restore", violations);
+        cuts.entry(&sources[place.stream]).or_default().push((place, records));
+    }
+    for logs in cuts.values() {
+        report(cluster, "after a restore", workload.history().check_cut(logs));
     }
     Ok(())
 }

@@ -10,6 +10,7 @@ use palisade_sidecar::types::Policy;
 use palisade_testkit::{Cluster, Error, Fault, Member, Simulation};
 use tokio::time::sleep;
 
+use super::{Episode, transfer_through};
 use crate::{kafka, node};
 
 const WAIT: Duration = Duration::from_secs(20);
@@ -34,6 +35,20 @@ async fn commit_on_each_node(cluster: &Cluster) -> Result<(), Error> {
         transaction.append("spread", partition, RecordBatch::single(b"tea")?.into()).await?;
     }
     Ok(transaction.commit().await?)
+}
+
+#[test]
+fn transfers_outlast_each_episode() {
+    for episode in Episode::ALL {
+        for seed in 1..=3 {
+            let script = simulation()
+                .script(async move |cluster| Ok(transfer_through(cluster, episode).await?));
+
+            let report = script.run_seed(seed);
+
+            assert_eq!(report.violations, [], "{episode:?}, seed {seed}: {:#?}", report.events);
+        }
+    }
 }
 
 #[test]

@@ -157,11 +157,7 @@ impl TransferHistory {
                     let text = format!("{place}@{offset} was read, but {number} was aborted");
                     (TransferFault::AbortedRead, text)
                 }
-                (_, Some((one, seen)), Some((other, missed))) => {
-                    let text =
-                        format!("transaction {number} is at {one}@{seen}, not at {other}@{missed}");
-                    (TransferFault::Torn, text)
-                }
+                (_, Some(seen), Some(missed)) => torn(number, seen, missed),
                 (Outcome::Committed, None, Some((place, offset))) => {
                     (TransferFault::Lost, lacks(place, offset, number))
                 }
@@ -188,6 +184,24 @@ impl TransferHistory {
         for (offset, number) in self.missing(place, 0..u64::MAX, records) {
             if self.transfers[number].rank.is_some_and(|rank| rank < promised) {
                 violations.push((TransferFault::Lost, lacks(place, offset, number)));
+            }
+        }
+        violations
+    }
+
+    /// Checks that whole `logs` from one backup have all or none of each transaction's records.
+    pub fn check_cut(&self, logs: &[(Place, Records)]) -> Vec<Violation> {
+        let mut seen = BTreeMap::new();
+        for (place, records) in logs {
+            for &offset in records.keys() {
+                let entry = self.entries.get(&(*place, offset));
+                seen.extend(entry.map(|(number, _)| (*number, (*place, offset))));
+            }
+        }
+        let mut violations = Vec::new();
+        for (place, records) in logs {
+            for (offset, number) in self.missing(*place, 0..u64::MAX, records) {
+                violations.extend(seen.get(&number).map(|at| torn(number, *at, (*place, offset))));
             }
         }
         violations
@@ -270,6 +284,11 @@ impl TransferHistory {
             .map(|((_, offset), (number, _))| (*offset, *number))
             .collect()
     }
+}
+
+fn torn(number: usize, (one, seen): (Place, u64), (other, missed): (Place, u64)) -> Violation {
+    let text = format!("transaction {number} is at {one}@{seen}, not at {other}@{missed}");
+    (TransferFault::Torn, text)
 }
 
 fn lacks(place: Place, offset: u64, number: usize) -> String {

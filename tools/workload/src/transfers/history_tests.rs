@@ -147,3 +147,17 @@ fn each_input_below_the_position_has_one_result() {
     assert_eq!(check(&[1], 0), [ProcessedTwice]);
     assert_eq!(check(&[], 1), [Skipped]);
 }
+
+#[test]
+fn backup_has_all_of_a_transaction_or_none() {
+    let history = transfer(Committed);
+    let cut = |from: &[u64], to: &[u64]| {
+        let logs = [(FROM, records(&history, FROM, from)), (TO, records(&history, TO, to))];
+        faults(history.check_cut(&logs))
+    };
+
+    assert_eq!(cut(&[0], &[0]), []);
+    assert_eq!(cut(&[], &[]), []);
+    assert_eq!(cut(&[0], &[]), [Torn]);
+    assert_eq!(cut(&[], &[0]), [Torn]);
+}

@@ -65,7 +65,8 @@ impl TransferWorkload {
     }
 
     /// Returns the requests that create the streams.
-    pub(crate) fn creations() -> [ConfigureRequest; 3] {
+    #[must_use]
+    pub fn creations() -> [ConfigureRequest; 3] {
         STREAMS.map(|name| {
             let mut request =
                 ConfigureRequest::new(AdminChange::CreateStream(CreateStreamRequest {
