@@ -20,13 +20,11 @@ func agree(kafka, palisade *broker, seed uint64) bool {
 	steps := slices.Concat(topicSteps, recordSteps, recordSteps, groupSteps, groupSteps)
 	left, right := newScript(kafka, seed), newScript(palisade, seed)
 	random := rand.New(rand.NewPCG(seed, 1))
-	for number := range stepsPerSeed + 1 {
-		step := steps[random.IntN(len(steps))]
-		if number == 0 {
-			step = createFirstTopic
-		} else if number == stepsPerSeed {
-			step = retryFirstBatch
-		}
+	chosen := []step{createFirstTopic}
+	for range stepsPerSeed {
+		chosen = append(chosen, steps[random.IntN(len(steps))])
+	}
+	for number, step := range append(chosen, retryFirstBatch, endTransactions) {
 		left.log, right.log = nil, nil
 		step(left)
 		step(right)

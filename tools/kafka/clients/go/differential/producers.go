@@ -1,4 +1,4 @@
-// The last step of each seed: what a partition remembers of an idempotent producer.
+// A last step of each seed: what a partition remembers of an idempotent producer.
 
 package main
 

@@ -86,6 +86,11 @@ func (s *script) send(request kmsg.Request, without ...string) kmsg.Response {
 	return response
 }
 
+// note logs a result that the script has worked out from several responses.
+func (s *script) note(what string, result ...any) {
+	s.log = append(s.log, exchange{what, fmt.Sprint(result...)})
+}
+
 func waitUntil(goal string, isReached func() bool) {
 	for deadline := time.Now().Add(time.Minute); !isReached(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
