@@ -120,6 +120,7 @@ fn restored_metadata_replaces_nothing_that_a_node_still_has() {
         ("stream create late", "late"),
         ("stream grow s --partitions 2", "s"),
         ("consume s --group g", "s"),
+        ("stream delete s --yes", "s"),
         ("produce s --transaction job", "__transactions"),
         ("transaction list", "__transactions"),
         ("transaction abort job", "__transactions"),
@@ -127,6 +128,14 @@ fn restored_metadata_replaces_nothing_that_a_node_still_has() {
     ] {
         assert_refused(&cluster, command, &format!("`palisade stream adopt {adopted}`"));
     }
+    let (code, listed, _) = attempt(&cluster, "group list s --deadline 2s", "");
+    assert!(code != 0, "the groups count as missing: {listed}");
+    let archive = scratch.path().join("archive");
+    run(&cluster, "stream create new", "");
+    let (code, output, errors) =
+        attempt(&cluster, &format!("backup create {}", archive.display()), "");
+    let is_named = |name| format!("{output}{errors}").contains(&format!("stream adopt {name}`"));
+    assert!(code == 1 && is_named("late") && is_named("s"), "{code}: {output}{errors}");
     for name in ["late", "s", "__transactions"] {
         run(&cluster, &format!("stream adopt {name}"), "");
     }

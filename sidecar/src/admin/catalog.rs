@@ -40,6 +40,12 @@ pub struct Catalog {
     /// The nodes that may get new replicas, but do not report to this voter.
     #[serde(default)]
     pub silent_nodes: Vec<String>,
+    /// The names under which nodes have partitions that recovered metadata does not know.
+    #[serde(default)]
+    pub unclaimed: Vec<String>,
+    /// The nodes that have not reported their streams since a metadata recovery.
+    #[serde(default)]
+    pub unheard_nodes: Vec<String>,
 }
 
 /// A stream with all of its settings.
@@ -91,6 +97,8 @@ impl Catalog {
             free_bytes: nodes.map(|node| room_bytes.get(&node.name)).sum(),
             room_bytes,
             silent_nodes,
+            unclaimed: view.unclaimed().names(view).map(str::to_owned).collect(),
+            unheard_nodes: view.unclaimed().awaited(view).map(|node| node.name.clone()).collect(),
             time_ms: Some(HostClock.wall().0 / 1000),
         }
     }
@@ -98,7 +106,18 @@ impl Catalog {
 
 pub(super) fn check_restores(view: &View) -> Option<Finding> {
     let mut unfinished = view.streams().filter(|it| view.is_restoring(it.uuid));
-    let first = &unfinished.next()?.name;
+    let first = unfinished.next()?;
+    if let Some(node) = view.unclaimed().holder_of_namesake(view, first) {
+        let what = format!(
+            "{} is closed, because node {} has another stream of that name, which the recovered \
+             metadata does not know",
+            first.name, node.name
+        );
+        let advice = "if the stream was deleted and created again before the recovery, delete it \
+                      now, and then run `palisade stream adopt NAME`";
+        return Some(Finding::new("stream_superseded", what, advice));
+    }
+    let first = &first.name;
     let count = unfinished.count() + 1;
     let what = format!("the restore of {first} has not ended; such streams: {count}");
     let advice = "they refuse clients; if `palisade restore` has stopped, run it again or delete \

@@ -56,12 +56,11 @@ pub(crate) struct Description {
 }
 
 impl Description {
-    /// Notes an offline partition whose stream is unknown.
-    pub(crate) fn note_unnamed(&mut self, id: PartitionId, wants_all_streams: bool) {
-        let why = format!("the partition {id} is offline");
+    /// Notes storage that cannot be saved, and that may belong to any stream.
+    pub(crate) fn note_unnamed(&mut self, what: String, why: String, wants_all_streams: bool) {
         self.is_uncertain = true;
         if wants_all_streams {
-            self.omitted.push((id.to_string(), BackupError::Refused(why)));
+            self.omitted.push((what, BackupError::Refused(why)));
         } else {
             self.notes.push(format!("{why}, and is not included"));
         }

@@ -23,6 +23,8 @@ use crate::wire::{ErrorCode, Failure};
 const QUEUED_MAX: usize = 16_384;
 /// How long a response waits for its topics.
 const READY_WAIT: Duration = Duration::from_secs(5);
+/// Clients ask for a missing topic many times in a second.
+const REPORT_PAUSE: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Provisioner {
@@ -67,6 +69,7 @@ impl Provisioner {
         mut missing: mpsc::UnboundedReceiver<String>,
     ) {
         let mut names = Vec::new();
+        let mut quiet_until = Duration::ZERO;
         while missing.recv_many(&mut names, QUEUED_MAX).await > 0 {
             let config = TopicConfig::new(TopicDefaults::ask(&cluster).await);
             let requests =
@@ -76,7 +79,10 @@ impl Provisioner {
             for (name, result) in names.drain(..).zip(results) {
                 match result {
                     Err(failure) if failure.code != ErrorCode::TOPIC_ALREADY_EXISTS => {
-                        report(&name, &failure);
+                        if cluster.now() >= quiet_until {
+                            quiet_until = cluster.now() + REPORT_PAUSE;
+                            report(&name, &failure);
+                        }
                         self.finish(&name);
                     }
                     _ => created.push(name),

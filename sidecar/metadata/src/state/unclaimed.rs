@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::shared_map::SharedMap;
-use super::{Duty, GROUPS_SUFFIX, Node, NodeId, Refusal, StorageId, View};
+use super::{Duty, GROUPS_SUFFIX, Node, NodeId, Refusal, StorageId, Stream, StreamRole, View};
 
 /// The most streams in one part of an inventory, so that the part fits a log entry.
 const PART_STREAMS_MAX: usize = 512;
@@ -79,6 +79,33 @@ impl Unclaimed {
         holdings.filter_map(|holding| Some((holding.holder(view)?.id, holding.stream.uuid)))
     }
 
+    /// Returns the names of the streams that have unclaimed partitions.
+    pub fn names<'a>(&'a self, view: &'a View) -> impl Iterator<Item = &'a str> {
+        self.by_name
+            .keys()
+            .map(String::as_str)
+            .filter(|name| self.held(view, name).next().is_some())
+    }
+
+    /// Returns whether a node has, or may have, consumer groups of the log `stream` that the metadata
+    /// does not know. No group may then count as having no position.
+    pub fn hides_groups_of(&self, view: &View, stream: &Stream) -> bool {
+        let is_in_doubt = || {
+            let name = format!("{}{GROUPS_SUFFIX}", stream.name);
+            self.held(view, &name).next().is_some() || self.awaited(view).next().is_some()
+        };
+        *self != Unclaimed::default()
+            && stream.role() == StreamRole::Log
+            && view.groups_of(stream).is_none()
+            && is_in_doubt()
+    }
+
+    /// Returns a node that has another stream with the name of the known `stream`.
+    pub fn holder_of_namesake<'a>(&'a self, view: &'a View, stream: &Stream) -> Option<&'a Node> {
+        let mut held = self.held(view, &stream.name);
+        held.find(|(held, _)| held.uuid != stream.uuid).map(|(_, node)| node)
+    }
+
     /// Returns as much of a node's report as would change this record, if anything would.
     #[must_use]
     pub fn news_in(&self, view: &View, node: NodeId, mut part: Inventory) -> Option<Inventory> {
@@ -95,16 +122,13 @@ impl Unclaimed {
     pub(super) fn check_free(&self, view: &View, name: &str) -> Result<(), Refusal> {
         // A stream grows regardless of a namesake, whose partitions have other ids.
         let current = view.stream_by_name(name);
-        let mut holdings = self.holdings(name).iter();
-        let holder = holdings.find_map(|holding| {
-            let is_replaced = current.is_none_or(|stream| stream.uuid == holding.stream.uuid);
-            holding.holder(view).filter(|_| is_replaced)
-        });
-        if let Some(Node { name: node, .. }) = holder {
+        let is_replaced = |held: &HeldStream| current.is_none_or(|stream| stream.uuid == held.uuid);
+        let found = self.held(view, name).find(|(held, _)| is_replaced(held));
+        if let Some((_, Node { name: node, .. })) = found {
             let adopted = name.strip_suffix(GROUPS_SUFFIX).unwrap_or(name);
             let rule = format!(
                 "node {node} has partitions of {name} that the recovered metadata does not know, \
-                 and new ones would hide them; take them back with `palisade stream adopt \
+                 and this change would hide them; take them back with `palisade stream adopt \
                  {adopted}`"
             );
             return Err(Refusal::BadChange { rule });
@@ -116,6 +140,26 @@ impl Unclaimed {
              --replicas`"
         );
         Err(Refusal::CannotKnow { what })
+    }
+
+    /// Refuses to delete a stream without its unclaimed groups, which the next stream of that name
+    /// could adopt. If a node has such a stream already, the groups may be its own.
+    pub(super) fn check_deletion(&self, view: &View, stream: &Stream) -> Result<(), Refusal> {
+        if !self.hides_groups_of(view, stream) || self.holder_of_namesake(view, stream).is_some() {
+            return Ok(());
+        }
+        self.check_free(view, &format!("{}{GROUPS_SUFFIX}", stream.name))
+    }
+
+    /// Returns the known streams whose names a node, in its first report since the recovery, has for
+    /// other streams. A lost change has probably deleted them.
+    pub(super) fn superseded_by(&self, view: &View, node: NodeId, part: &Inventory) -> Vec<Uuid> {
+        let reported = part.streams.iter().filter(|_| self.awaited.get(&node).is_some());
+        let known = |held: &HeldStream| {
+            let stream = view.stream_by_name(&held.name)?;
+            (stream.uuid != held.uuid && stream.role() != StreamRole::Groups).then_some(stream.uuid)
+        };
+        reported.filter(|held| is_unknown(held, view)).filter_map(known).collect()
     }
 
     /// Returns whether a node has reported the stream, and no other node remains to be heard.
@@ -151,6 +195,16 @@ impl Unclaimed {
         if !holdings.is_empty() {
             self.by_name.insert(name.to_owned(), holdings);
         }
+    }
+
+    /// Returns the unclaimed streams of that name, once for each node that has some of one.
+    fn held<'a>(
+        &'a self,
+        view: &'a View,
+        name: &str,
+    ) -> impl Iterator<Item = (&'a HeldStream, &'a Node)> + use<'a> {
+        let holdings = self.holdings(name).iter();
+        holdings.filter_map(|holding| Some((&holding.stream, holding.holder(view)?)))
     }
 
     fn holdings(&self, name: &str) -> &[Holding] {

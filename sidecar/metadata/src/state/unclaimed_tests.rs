@@ -120,6 +120,41 @@ fn nothing_is_created_in_place_of_unclaimed_storage_until_it_is_adopted() {
 }
 
 #[test]
+fn stream_is_deleted_only_with_its_unclaimed_groups() {
+    let mut cluster = Recovered::new();
+    let [_, known, groups, _] = cluster.lost();
+    let deletion = Command::DeleteStream { stream: known.uuid, expected_version: None };
+    let state = |Recovered(Log { view, .. }): &Recovered| {
+        let hides = view.unclaimed().hides_groups_of(view, view.stream(known.uuid).unwrap());
+        (hides, code_of(view.dry_run(&deletion)))
+    };
+    cluster.report(A, &[]);
+    assert_eq!(state(&cluster), (true, "cannot_know"));
+
+    cluster.report(B, std::slice::from_ref(&groups));
+
+    assert_eq!(state(&cluster), (true, "bad_change"));
+    assert_eq!(cluster.adopt(&groups, B), "done");
+    assert_eq!(state(&cluster), (false, "done"));
+}
+
+#[test]
+fn stream_with_a_newer_namesake_is_closed_until_it_gives_way() {
+    let mut cluster = Recovered::new();
+    let [late, old, groups, _] = cluster.lost();
+    let new = HeldStream { name: old.name, ..late };
+    cluster.report(A, &[]);
+
+    cluster.report(B, &[new.clone(), groups.clone()]);
+
+    assert_eq!(Vec::from_iter(cluster.0.view.closed_for_restore()), [old.uuid]);
+    assert_eq!(cluster.adopt(&new, B), "bad_change");
+    cluster.0.done(Command::DeleteStream { stream: old.uuid, expected_version: None });
+    assert_eq!([&new, &groups].map(|held| cluster.adopt(held, B)), ["done"; 2]);
+    assert_eq!(cluster.0.view.closed_for_restore().next(), None);
+}
+
+#[test]
 fn refusal_for_an_unheard_node_is_not_the_outcome_of_its_operation() {
     let mut cluster = Recovered::new();
     let command = Command::CreateStream(create("new", 1));

@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 use super::session::MetadataPoint;
 use crate::state::{LabelChange, Labelled, Node, Partition, Refusal, View};
 
+/// Only routes have this label, on a stream whose groups recovered metadata may not know.
+pub const UNCLAIMED_GROUPS_LABEL: &str = "palisade.unclaimed-groups";
+
 /// A node's request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LookupV11 {

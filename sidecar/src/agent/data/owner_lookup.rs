@@ -234,7 +234,9 @@ fn merge(answer: LookupAnswer, own: Option<StreamOwners>) -> Result<StreamOwners
         (LookupAnswer::Stream(reported), _) => Ok(reported),
         (LookupAnswer::UnknownStream { .. }, Some(own)) => Ok(own),
         (LookupAnswer::UnknownStream { at }, None) if at == MetadataPoint::default() => {
-            Err(no_voter_answers())
+            let reason = "the voters cannot tell whether the stream exists, because they have no \
+                          majority, or because their metadata was recovered; see `palisade doctor`";
+            Err(DataError::Unavailable { reason: reason.to_owned() })
         }
         (LookupAnswer::UnknownStream { at }, None) => Err(DataError::UnknownStream { at }),
         (LookupAnswer::Quorum(_), own) => own.ok_or_else(no_voter_answers),

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use palisade_sidecar_metadata::state::{RESTORING_LABEL, STREAM_PARTITIONS_MAX, StreamRole};
-use palisade_sidecar_metadata::wire::routes::{NodeRoute, OutOfSync, PartitionRoute, RouteUpdate};
+use palisade_sidecar_metadata::wire::routes::{
+    NodeRoute, OutOfSync, PartitionRoute, RouteUpdate, UNCLAIMED_GROUPS_LABEL,
+};
 use palisade_sidecar_metadata::wire::session::MetadataPoint;
 
 /// The cluster's nodes, streams, owners and replicas at one point of the metadata.
@@ -49,6 +51,13 @@ impl StreamRoute {
             key == Self::KAFKA_TOPIC_LABEL || key.starts_with(Self::KAFKA_CONFIG_PREFIX)
         };
         self.labels.keys().any(is_kafka)
+    }
+
+    /// Returns whether the stream may have consumer groups that recovered metadata does not know.
+    /// Their positions are then unavailable, and must not count as missing.
+    #[must_use]
+    pub fn may_have_unclaimed_groups(&self) -> bool {
+        self.labels.contains_key(UNCLAIMED_GROUPS_LABEL)
     }
 
     /// Returns whether this is an ordinary log. Do not append to or read from any other stream: it

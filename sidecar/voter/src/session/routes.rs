@@ -12,6 +12,7 @@ use palisade_sidecar_metadata::status::Answer;
 use palisade_sidecar_metadata::wire::frame::{send_encoded, within};
 use palisade_sidecar_metadata::wire::routes::{
     LabelAnswer, LookupV11, NodeRoute, OutOfSync, PartitionRoute, RouteUpdate,
+    UNCLAIMED_GROUPS_LABEL,
 };
 use palisade_sidecar_metadata::wire::session::MetadataPoint;
 use palisade_sidecar_metadata::wire::version::VERSION_11;
@@ -124,12 +125,14 @@ fn updates(before: &View, now: &View) -> Vec<RouteUpdate> {
         let update = |partitions: &[(u32, PartitionRoute)]| RouteUpdate::Stream {
             id: stream.uuid.as_u128(),
             name: stream.name.clone(),
-            labels: labels_of(now, labelled),
+            labels: labels_of(now, stream),
             partition_count: u32::try_from(stream.partitions.len()).unwrap_or(u32::MAX),
             partitions: partitions.to_vec(),
         };
         updates.extend(changed.chunks(PARTITIONS_PER_UPDATE_MAX).map(update));
-        if changed.is_empty() && before.labels(labelled) != now.labels(labelled) {
+        let has_new_labels = before.labels(labelled) != now.labels(labelled)
+            || old.is_some_and(|old| hides_groups(before, old) != hides_groups(now, stream));
+        if changed.is_empty() && has_new_labels {
             updates.push(update(&[]));
         }
     }
@@ -148,6 +151,14 @@ fn changed_partitions(old: Option<&Stream>, stream: &Stream) -> Vec<(u32, Partit
     changed.map(|(index, partition)| (index, PartitionRoute::of(partition))).collect()
 }
 
-fn labels_of(view: &View, labelled: Labelled) -> BTreeMap<String, String> {
-    view.labels(labelled).cloned().unwrap_or_default()
+fn labels_of(view: &View, stream: &Stream) -> BTreeMap<String, String> {
+    let mut labels = view.labels(Labelled::Stream(stream.uuid)).cloned().unwrap_or_default();
+    if hides_groups(view, stream) {
+        labels.insert(UNCLAIMED_GROUPS_LABEL.to_owned(), String::new());
+    }
+    labels
+}
+
+fn hides_groups(view: &View, stream: &Stream) -> bool {
+    view.unclaimed().hides_groups_of(view, stream)
 }

@@ -93,6 +93,7 @@ impl Source for Cluster {
                 let note = "the voters had no majority, so the newest streams may be missing";
                 description.notes.push(note.to_owned());
             }
+            let unclaimed = note_unclaimed(&mut description, &catalog, chosen);
             catalog.streams.sort_unstable_by(|one, other| one.stream.name.cmp(&other.stream.name));
             let (groups, streams): (Vec<_>, Vec<_>) =
                 catalog.streams.iter().partition(|it| it.stores_groups);
@@ -102,7 +103,7 @@ impl Source for Cluster {
             let with_groups: BTreeSet<_> = groups.collect();
             for entry in streams {
                 let name = &entry.stream.name;
-                if name == KAFKA_GROUPS_STREAM || !(chosen.is_empty() || chosen.contains(name)) {
+                if !is_wanted(name, chosen) || unclaimed.contains(name) {
                     continue;
                 }
                 if entry.labels.contains_key(RESTORING_LABEL) {
@@ -147,6 +148,33 @@ impl Source for Cluster {
             admitted(answer).map(drop).cannot("update", "the metric of the last backup")
         })
     }
+}
+
+fn is_wanted(name: &str, chosen: &[String]) -> bool {
+    name != KAFKA_GROUPS_STREAM && (chosen.is_empty() || chosen.iter().any(|one| one == name))
+}
+
+/// Omits what recovered metadata does not know, so that the backup replaces no earlier copy of it.
+/// Returns the streams that lack partitions or groups for that reason.
+fn note_unclaimed(
+    description: &mut Description,
+    catalog: &Catalog,
+    chosen: &[String],
+) -> BTreeSet<String> {
+    for node in &catalog.unheard_nodes {
+        let why = format!("the node {node} has not reported since the metadata recovery");
+        description.note_unnamed(format!("node {node}"), why, chosen.is_empty());
+    }
+    let names = catalog.unclaimed.iter().filter(|name| *name != TRANSACTIONS_STREAM);
+    let names = names.map(|name| name.strip_suffix(GROUPS_SUFFIX).unwrap_or(name));
+    let names = BTreeSet::from_iter(names.filter(|name| is_wanted(name, chosen)).map(String::from));
+    for name in &names {
+        let why = format!(
+            "the recovered metadata does not know all of it; run `palisade stream adopt {name}`"
+        );
+        description.omitted.push((name.clone(), BackupError::Refused(why)));
+    }
+    names
 }
 
 /// Returns the id of the stream that a change has created, if any.

@@ -36,7 +36,10 @@ impl Source for Engine {
                         streams.entry(stream.clone()).or_default();
                         offline.insert(stream, id);
                     }
-                    None => description.note_unnamed(id, chosen.is_empty()),
+                    None => {
+                        let why = format!("the partition {id} is offline");
+                        description.note_unnamed(id.to_string(), why, chosen.is_empty());
+                    }
                 }
             }
             for (stream, partitions) in streams {

@@ -342,8 +342,13 @@ impl Positions {
     ) -> impl Stream<Item = (String, Result<T, ErrorCode>)> {
         let table = self.cluster.table();
         let mut calls = Vec::new();
+        let mut unclaimed = Vec::new();
         for name in topics {
-            let Some((topic, storage)) = topic(&table, &name).zip(storage_of(&table, &name)) else {
+            let Some(topic) = topic(&table, &name) else { continue };
+            let Some(storage) = storage_of(&table, &name) else {
+                if topic.may_have_unclaimed_groups() {
+                    unclaimed.push((name, Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)));
+                }
                 continue;
             };
             let call = work(self.client(topic));
@@ -359,7 +364,7 @@ impl Positions {
                 (name, result)
             });
         }
-        stream::iter(calls).buffer_unordered(TOPICS_AT_ONCE)
+        stream::iter(unclaimed).chain(stream::iter(calls).buffer_unordered(TOPICS_AT_ONCE))
     }
 }
 

@@ -36,7 +36,7 @@ impl View {
             DirectoryCommand::TakeInventory { node, incarnation, part } => {
                 let run = self.node(*node).filter(|node| node.incarnation == *incarnation);
                 if let Some(storage) = run.map(|node| node.storage) {
-                    self.unclaimed.take(*node, storage, part);
+                    self.take_inventory(*node, storage, part);
                 }
                 Ok(Done::Nothing)
             }

@@ -11,9 +11,9 @@ use super::streams::{check_replica_count, check_shape};
 use crate::state::replication::majority_of;
 use crate::state::safeguards::{Adoption, SafeguardChange, SafeguardCommand};
 use crate::state::{
-    AUTOMATIC_POLICY_LABEL, CreateStream, Done, Epoch, GROUPS_SUFFIX, LabelChange, LabelTarget,
-    Labelled, NodeId, Outcome, Partition, PartitionId, Policy, REPLICAS_TARGET_LABEL,
-    RESTORING_LABEL, Reason, Refusal, Stream, StreamKind, StreamRole, StreamSettings,
+    AUTOMATIC_POLICY_LABEL, CreateStream, Done, Epoch, GROUPS_SUFFIX, Inventory, LabelChange,
+    LabelTarget, Labelled, NodeId, Outcome, Partition, PartitionId, Policy, REPLICAS_TARGET_LABEL,
+    RESTORING_LABEL, Reason, Refusal, StorageId, Stream, StreamKind, StreamRole, StreamSettings,
     TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM, View, codec,
 };
 
@@ -81,6 +81,18 @@ impl View {
                 Ok(Done::StreamCreated { stream })
             }
         }
+    }
+
+    /// Records a node's streams. A known stream that one of them may have replaced is closed, as
+    /// during a restore, so that it neither looks empty nor takes records.
+    pub(super) fn take_inventory(&mut self, node: NodeId, storage: StorageId, part: &Inventory) {
+        for uuid in self.unclaimed.superseded_by(self, node, part) {
+            let stream = Labelled::Stream(uuid);
+            let mut labels = self.labels(stream).cloned().unwrap_or_default();
+            labels.insert(RESTORING_LABEL.to_owned(), MARK_OF_UNKNOWN_BACKUP.to_owned());
+            self.labels.get_or_insert_default().set(stream, labels);
+        }
+        self.unclaimed.take(node, storage, part);
     }
 
     /// Each partition starts on all nodes that have it, and has no owner until they have reported
@@ -203,6 +215,15 @@ impl View {
     }
 
     fn check_adoption(&self, uuid: Uuid, create: &CreateStream) -> Result<(), Refusal> {
+        if self.stream_by_name(&create.name).is_some() {
+            return Err(Refusal::BadChange {
+                rule: format!(
+                    "the metadata has another stream {}; if that one was deleted before the \
+                     recovery, delete it again, and then adopt this one",
+                    create.name
+                ),
+            });
+        }
         self.check_insert(create)?;
         let grouped =
             create.name.strip_suffix(GROUPS_SUFFIX).and_then(|it| self.stream_by_name(it));

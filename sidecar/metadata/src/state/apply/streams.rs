@@ -210,6 +210,7 @@ impl View {
                 "this stream stores the transactions, and open ones would never end without it";
             return Err(Refusal::BadChange { rule: rule.to_owned() });
         }
+        self.unclaimed.check_deletion(self, &stream)?;
         self.spare_streams.forget(&stream);
         if let Some(groups) = self.groups_of(&stream).map(|groups| groups.uuid) {
             self.delete_stream(groups, None)?;
