@@ -47,15 +47,19 @@ pub(crate) struct CommitHold {
 struct State {
     start: Duration,
     end: Duration,
+    /// How many backups have joined the current hold, and have not released it.
+    holders: usize,
     /// It is random, so that no other coordinator of the partition has it too.
     mark: Option<u64>,
 }
 
 impl State {
-    /// Begins a hold, or joins the current one without extending it. Between two holds, commits get
-    /// as much time as the first has taken; the error says how much of that is left.
+    /// Begins a hold, or joins the current one within its limit. Between two holds, commits get as
+    /// much time as the first has taken; the error says how much of that is left.
     fn begin(&mut self, length: Duration, now: Duration) -> Result<(), Duration> {
         if now < self.end {
+            self.end = self.end.max(now.saturating_add(length)).min(self.start + LENGTH_MAX);
+            self.holders += 1;
             return Ok(());
         }
         let rest = (self.end - self.start).saturating_sub(now - self.end);
@@ -64,11 +68,15 @@ impl State {
         }
         self.start = now;
         self.end = now + length.min(LENGTH_MAX);
+        self.holders = 1;
         Ok(())
     }
 
     fn release(&mut self, now: Duration) {
-        self.end = self.end.min(now).max(self.start);
+        self.holders = self.holders.saturating_sub(1);
+        if self.holders == 0 {
+            self.end = self.end.min(now).max(self.start);
+        }
     }
 
     fn admit_commit(&mut self, now: Duration) -> bool {
@@ -86,7 +94,7 @@ impl CommitHold {
     }
 
     /// Makes new commits wait for at most `length`, and waits a little for the decided ones to
-    /// reach their participants. A `length` of zero ends the hold instead.
+    /// reach their participants. A `length` of zero releases the hold instead.
     pub(crate) async fn hold(self: &Arc<Self>, length: Duration) -> Result<Held, StateError> {
         if length.is_zero() {
             self.state().release(self.now());
@@ -202,5 +210,18 @@ mod tests {
         assert_eq!(state.begin(SECOND, 17 * SECOND), Ok(()));
         state.release(17 * SECOND);
         assert!(state.admit_commit(17 * SECOND));
+    }
+
+    #[test]
+    fn hold_lasts_until_each_backup_has_released_it() {
+        let mut state = State::default();
+        assert_eq!(state.begin(2 * SECOND, SECOND), Ok(()));
+        assert_eq!(state.begin(4 * SECOND, 2 * SECOND), Ok(()));
+
+        state.release(2 * SECOND);
+
+        assert!(!state.admit_commit(5 * SECOND));
+        state.release(5 * SECOND);
+        assert!(state.admit_commit(5 * SECOND));
     }
 }

@@ -124,12 +124,7 @@ async fn save(
             break;
         }
     }
-    notes.extend(moved.iter().map(|name| {
-        format!(
-            "{name} kept deleting records during the backup; what its consumers made of the last \
-             of them may be missing, and so may parts of the last transactions"
-        )
-    }));
+    notes.extend(cut.give_up_following(&moved));
     if has_coordinators && cut.any_log(|copy| copy.stable == Stable::Unknown) {
         let note = "a node runs release 0.4.0, so the transactions that ran during the backup may \
                     be torn; take another backup after the upgrade";
@@ -328,6 +323,25 @@ impl Cut {
             }
         }
         Ok(moved)
+    }
+
+    /// Handles the streams whose copies still reach past the cut, and returns the notes about them.
+    /// Those with transactions drop out, because the other streams lack the rest of their last ones.
+    fn give_up_following(&self, moved: &[String]) -> Vec<String> {
+        let is_moved = |stream: &&StreamCopy| moved.contains(&stream.saved.name);
+        let why = "it deleted records faster than they were copied, so its last transactions would \
+                   be torn; raise its retention or its compaction lag above the time of a backup";
+        self.streams_with(LogCopy::has_transactions)
+            .filter(is_moved)
+            .for_each(|torn| torn.fail(why));
+        let note = |stream: &StreamCopy| {
+            format!(
+                "{} kept deleting records during the backup; what its consumers made of the last \
+                 of them may be missing",
+                stream.saved.name
+            )
+        };
+        self.streams_with(|_| true).filter(is_moved).map(note).collect()
     }
 
     fn finish(self) -> (Vec<SavedStream>, Vec<(String, BackupError)>) {

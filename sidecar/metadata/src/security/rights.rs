@@ -58,6 +58,9 @@ pub enum Action<'a> {
     /// Starting and ending transactions, which belong to no single stream. The right to produce to
     /// any stream allows it.
     Transact,
+    /// Making commits wait for a backup's cut. It needs both rights of a backup: the status, and
+    /// consuming some stream.
+    HoldCommits,
 }
 
 impl Rights {
@@ -78,6 +81,7 @@ impl Rights {
                 Action::Describe(it) => *status || covers(produce, it) || covers(consume, it),
                 Action::JoinGroup => !consume.is_empty(),
                 Action::Transact => !produce.is_empty(),
+                Action::HoldCommits => *status && !consume.is_empty(),
             }
     }
 
@@ -129,6 +133,7 @@ impl fmt::Display for Action<'_> {
             }
             Action::JoinGroup => f.write_str("use consumer groups"),
             Action::Transact => f.write_str("use transactions (the right --produce)"),
+            Action::HoldCommits => f.write_str("take a backup (the rights --status and --consume)"),
         }
     }
 }

@@ -460,7 +460,7 @@ impl<'a, C: Connection> Requests<'a, C> {
             Transfer::Export { .. } | Transfer::ExportRaw { .. } | Transfer::StableOffset => {
                 Action::Consume(stream)
             }
-            Transfer::HoldCommits { .. } => Action::ViewStatus,
+            Transfer::HoldCommits { .. } => Action::HoldCommits,
             Transfer::Import { .. } => Action::Administer,
         })?;
         let work =

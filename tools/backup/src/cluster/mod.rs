@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use futures_util::future::{BoxFuture, join_all};
+use futures_util::stream::{self, StreamExt, TryStreamExt};
 use palisade_engine::transfer::Held;
 use palisade_sidecar::admin::{
     AdminAnswer, AdminClient, AdminError, Catalog, CatalogEntry, RESTORING_LABEL, SafeguardChange,
@@ -28,6 +29,8 @@ use crate::{BackupError, Result};
 
 /// A backup does not need the voters' majority, so it does not wait long for them.
 const RECORDING_DEADLINE: Duration = Duration::from_secs(2);
+/// Commits may wait while the groups are loaded.
+const GROUPS_AT_ONCE: usize = 128;
 
 #[derive(Debug)]
 pub(crate) struct Cluster {
@@ -67,10 +70,13 @@ impl Cluster {
         let groups = GroupClient::new(self.client.clone(), &saved.name);
         // A failed lookup must not pass for a stream without groups.
         self.client.watermarks(&format!("{}{GROUPS_SUFFIX}", saved.name), 0).await?;
-        for positions in groups.positions(None).await?.chunk_by(|one, next| one.group == next.group)
-        {
+        let listed = groups.positions(None).await?;
+        let by_group = Vec::from_iter(listed.chunk_by(|one, next| one.group == next.group));
+        let loads =
+            Vec::from_iter(by_group.iter().map(|positions| groups.load(&positions[0].group)));
+        let loaded: Vec<_> = stream::iter(loads).buffered(GROUPS_AT_ONCE).try_collect().await?;
+        for (positions, mut offsets) in by_group.into_iter().zip(loaded) {
             let name = &positions[0].group;
-            let mut offsets = groups.load(name).await?;
             let positions = positions.iter().map(|it| match offsets.remove(&it.partition) {
                 Some(stored) => (it.partition, Some(stored.offset), stored.metadata),
                 None => (it.partition, None, Vec::new()),
