@@ -45,6 +45,8 @@ impl Target for Cluster {
         options: &'a RestoreOptions,
     ) -> BoxFuture<'a, Result<Vec<String>>> {
         Box::pin(async move {
+            // Afterwards, each node has reported its room.
+            let hosts = Hosts::of(self).await?;
             let catalog = self.catalog().await?;
             let entries: BTreeMap<_, _> =
                 catalog.streams.iter().map(|it| (&it.stream.name, it)).collect();
@@ -52,7 +54,6 @@ impl Target for Cluster {
             let is_compacted = |it| super::settings_of(it).is_compacted();
             let in_cluster = logs_and_queues.map(|it| (it.stream.name.clone(), is_compacted(it)));
             let mut notes = dead_letters::arrange(streams, in_cluster.collect(), options)?;
-            let hosts = Hosts::of(self).await?;
             let fits = streams.iter_mut().map(|saved| {
                 let entry = entries.get(&saved.name).copied();
                 fit_stream(self, saved, entry, options.replicas, &hosts)
