@@ -17,7 +17,8 @@ pub const DELIVERIES_HEADER: &str = "palisade-deliveries";
 pub const ORIGIN_HEADER: &str = "palisade-origin";
 /// On a dead letter in a cluster: the id of its queue, as 32 hexadecimal digits.
 pub const ORIGIN_ID_HEADER: &str = "palisade-origin-id";
-/// On a job that was dead in a backup: its reason, a space and its deliveries. It starts dead.
+/// On a job that was dead in a backup: its reason, its deliveries and the id of the producer that
+/// restores it. It starts dead, unless another producer has copied the header.
 pub(super) const DEAD_HEADER: &str = "palisade-dead";
 
 const OWN_HEADERS: [&str; 6] =
@@ -31,17 +32,19 @@ pub(super) struct Death {
 }
 
 impl Death {
-    /// Returns `None` unless the record has the header with a valid value.
-    pub(super) fn of(record: &Record<'_>) -> Option<Death> {
+    /// Returns `None` unless the record has the header with a valid value for its producer.
+    pub(super) fn of(record: &Record<'_>, producer_id: u64) -> Option<Death> {
         let (_, value) = record.headers().find(|(name, _)| *name == DEAD_HEADER)?;
-        let (name, deliveries) = str::from_utf8(value).ok()?.split_once(' ')?;
+        let (name, rest) = str::from_utf8(value).ok()?.split_once(' ')?;
+        let (deliveries, _) =
+            rest.split_once(' ').filter(|(_, id)| id.parse() == Ok(producer_id))?;
         let reasons = [DeadReason::Rejected, DeadReason::Released, DeadReason::TimedOut];
         let reason = reasons.into_iter().find(|reason| reason.as_str() == name)?;
         Some(Death { reason, deliveries: deliveries.parse().ok()? })
     }
 
-    pub(super) fn to_value(self) -> String {
-        format!("{} {}", self.reason.as_str(), self.deliveries)
+    pub(super) fn to_value(self, producer_id: u64) -> String {
+        format!("{} {} {producer_id}", self.reason.as_str(), self.deliveries)
     }
 }
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use palisade_engine_format::WallTime;
+use palisade_engine_format::{Record, WallTime};
 
-use super::headers::Death;
+use super::headers::{DEAD_HEADER, Death};
 use super::machine::{Machine, Now, RUNS_MAX, Room, Settlement};
 use super::run::DeadReason;
 use super::settings::QueueSettings;
@@ -42,6 +42,20 @@ fn due_record_in_the_backlog_waits_for_the_cursor() {
     assert_eq!(machine.next_ready(), None);
     machine.admit(3, 3, WallTime(0));
     assert_eq!(machine.next_waiting(), Some(2), "the cursor skips the delayed record");
+}
+
+#[test]
+fn header_of_a_dead_job_counts_only_from_the_producer_that_restores_it() {
+    let death = Death { reason: DeadReason::Rejected, deliveries: 3 };
+    let value = death.to_value(7);
+    let headers = [(DEAD_HEADER, value.as_bytes())];
+
+    let job = Record::new(b"job").with_headers(&headers);
+
+    assert_eq!(
+        [7, 8, 0].map(|producer_id| Death::of(&job, producer_id)),
+        [Some(death), None, None]
+    );
 }
 
 #[test]

@@ -30,6 +30,7 @@ pub(super) struct Chunk {
     records: Option<OwnedRecords>,
     places: Vec<RecordPlace>,
     count: u64,
+    pub(super) producer_id: u64,
     /// Whether the range may have records that cannot be read now.
     pub(super) is_damaged: bool,
 }
@@ -57,6 +58,7 @@ impl Chunk {
         let offsets = batch.base_offset()..batch.next_offset();
         let mut chunk = Chunk { offsets: offsets.start.0..offsets.end.0, ..Chunk::default() };
         if Entry::of(&batch).is_none() {
+            chunk.producer_id = batch.producer().id;
             let records = OwnedRecords::new(batch)
                 .map_err(|source| ReadError::Undecodable { offsets, source })?;
             for (index, place) in records.places().enumerate() {

@@ -127,8 +127,9 @@ impl Scanner {
 
 /// Passes the next records of a chunk to the machine, in groups that start in the same state.
 fn scan_records(chunk: &Chunk, machine: &mut Machine, now: Now) {
-    let state_of =
-        |record: &StoredRecord| (Death::of(&record.as_record()), delay_of(&record.as_record()));
+    let state_of = |record: &StoredRecord| {
+        (Death::of(&record.as_record(), chunk.producer_id), delay_of(&record.as_record()))
+    };
     let mut records = chunk.records(machine.scanned()..chunk.offsets.end).peekable();
     for _ in 0..STEP_RUNS_MAX {
         let Some(first) = records.next() else { return };

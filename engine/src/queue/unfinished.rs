@@ -61,19 +61,21 @@ impl QueueReplay {
 
 impl UnfinishedJobs {
     /// Returns the unfinished jobs of a batch, each with the delay that it has left at `now`. Dead
-    /// jobs get a header, so the jobs may need more than one batch.
+    /// jobs get a header, which holds only if `producer_id` appends them. So the jobs may need more
+    /// than one batch.
     pub fn jobs_in(
         &self,
         stored: &StoredBatch,
         now: WallTime,
+        producer_id: u64,
     ) -> Result<Vec<RecordBatch>, StateError> {
         let offset = stored.base_offset();
         let jobs = match Entry::of(stored).map(|entry| entry.attachment()) {
-            None => self.select(stored, None, now),
+            None => self.select(stored, None, now, producer_id),
             Some(None) => Some(Vec::new()),
             Some(Some(body)) => StoredBatch::decode(&body)
                 .ok()
-                .and_then(|copy| self.select(&copy, Some(offset.0), now)),
+                .and_then(|copy| self.select(&copy, Some(offset.0), now, producer_id)),
         };
         jobs.ok_or(StateError::Undecodable { offset })
     }
@@ -83,6 +85,7 @@ impl UnfinishedJobs {
         batch: &StoredBatch,
         copy: Option<u64>,
         now: WallTime,
+        producer_id: u64,
     ) -> Option<Vec<RecordBatch>> {
         let mut jobs = Vec::new();
         for (Offset(offset), record) in batch.full_records().ok()? {
@@ -96,7 +99,10 @@ impl UnfinishedJobs {
                 }
                 Some(_) => (0, None),
                 None if copy.is_some() || offset < self.cursor => continue,
-                None => (batch.append_time().0.saturating_add(delay), Death::of(&record)),
+                None => (
+                    batch.append_time().0.saturating_add(delay),
+                    Death::of(&record, batch.producer().id),
+                ),
             };
             let left_ms = (due.saturating_sub(now.0).min(delay) / 1000).to_string();
             let kept = record.headers().filter(|(name, _)| *name != DEAD_HEADER);
@@ -107,7 +113,7 @@ impl UnfinishedJobs {
                 RecordLayout::Plain => Record::new(record.value()),
                 _ => record.with_headers(&headers),
             };
-            if let Some(value) = death.map(Death::to_value) {
+            if let Some(value) = death.map(|death| death.to_value(producer_id)) {
                 let marked = [&headers[..], &[(DEAD_HEADER, value.as_bytes())]].concat();
                 // A job at the limit of its size has no room for the header, but must not be lost.
                 if push(&mut jobs, &job.with_headers(&marked)).is_some() {

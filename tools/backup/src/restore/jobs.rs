@@ -35,7 +35,8 @@ pub(super) async fn restore_jobs(
     for object in &saved.objects {
         let mut batches = Vec::new();
         for stored in repository.load(*object).await?.1 {
-            for jobs in unfinished.jobs_in(&stored, clock.now()).cannot("restore", name)? {
+            let jobs = unfinished.jobs_in(&stored, clock.now(), producer_id);
+            for jobs in jobs.cannot("restore", name)? {
                 let jobs = jobs.compressed(stored.encoding().compression);
                 batches.push(jobs.cannot("restore", name)?.into());
             }
