@@ -152,6 +152,8 @@ impl ObjectStore for Bucket {
         Box::pin(async move {
             let mut listing = Listing::new();
             let mut last = None;
+            // The client takes an error that comes with the status 200 for an empty page.
+            let mut may_be_empty = false;
             loop {
                 let attempt = |patience| self.list_part(folder, last.as_ref(), patience);
                 let listed = self.retry.run(0, attempt).await;
@@ -162,9 +164,10 @@ impl ObjectStore for Bucket {
                     listing.insert(location.to_string(), listed);
                     last = Some(location);
                 }
-                if is_complete {
+                if is_complete && (may_be_empty || !listing.is_empty()) {
                     return Ok(listing);
                 }
+                may_be_empty = true;
             }
         })
     }
