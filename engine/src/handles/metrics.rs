@@ -162,6 +162,8 @@ pub struct ShardMetrics {
     pub stopped: u64,
     /// Appends rejected because the disk was full.
     pub disk_full: u64,
+    /// Appends of new producers that were rejected because a partition remembers too many.
+    pub too_many_producers: u64,
     /// Segments created smaller than planned because the disk is filling up: fewer than eight of the
     /// planned size would fit beside the reserve.
     pub shortened_segments: u64,
@@ -248,6 +250,7 @@ fn metrics_of(counters: &ShardCounters) -> ShardMetrics {
         copied_reads: log.copied_reads.get(),
         stopped: log.stopped.get(),
         disk_full: log.disk_full.get(),
+        too_many_producers: log.too_many_producers.get(),
         shortened_segments: log.shortened_segments.get(),
         allocated_segments: log.allocated_segments.get(),
         damaged_segments: log.damaged_segments.get(),

@@ -113,6 +113,13 @@ impl PartitionLog {
         match error {
             AppendError::Busy { .. } => self.context.counters.busy.add(1),
             AppendError::DiskFull { .. } => self.context.counters.disk_full.add(1),
+            AppendError::TooManyProducers => {
+                let counter = &self.context.counters.too_many_producers;
+                counter.add(1);
+                if counter.get().is_power_of_two() {
+                    tracing::warn!(partition = %self.name(), count = counter.get(), "{error}");
+                }
+            }
             _ => self.context.counters.refused.add(1),
         }
         reply.send(Err(error));

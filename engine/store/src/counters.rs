@@ -91,6 +91,7 @@ pub struct LogCounters {
     pub tail_bytes: Counter,
     pub stopped: Counter,
     pub disk_full: Counter,
+    pub too_many_producers: Counter,
     /// Segments created smaller than planned, because disk space is low.
     pub shortened_segments: Counter,
     /// Segments allocated without zero-fill, because large groups outpaced it.

@@ -68,9 +68,9 @@ pub struct ShardLimits {
     /// that those need. Default: 16.
     pub background_share: usize,
     /// The most producers per partition whose last batches are remembered for deduplication. Each
-    /// stays for 15 minutes after its last batch, and while it has an open transaction; the 2,048
-    /// most recent ones stay for good. At the limit, new producers get `TooManyProducers`. 0 turns
-    /// deduplication off. Default and maximum: 131,072, which is a
+    /// stays for 15 minutes after its last batch, and while it has an open transaction. The 16,384
+    /// most recent ones stay for a day, and 2,048 for good. At the limit, new producers get
+    /// `TooManyProducers`. 0 turns deduplication off. Default and maximum: 131,072, which is a
     /// [memory budget](Self::with_producer_bytes) of 128 MiB.
     pub producers_max: usize,
     /// The most reads that are waiting for new records. A `Reader` or a subscription waits even

@@ -30,6 +30,13 @@ pub const BATCHES_KEPT: usize = 5;
 /// producer retries for two minutes, and librdkafka for five.
 pub const PRODUCER_IDLE_MIN: Duration = Duration::from_secs(15 * 60);
 
+/// An idle producer is remembered for this long, unless there are more than [`DAY_PRODUCERS_KEPT`].
+/// Some clients fail once they are forgotten. Source: Kafka's `producer.id.expiration.ms`.
+pub const PRODUCER_IDLE_MAX: Duration = Duration::from_hours(24);
+
+/// The producers that a table keeps for [`PRODUCER_IDLE_MAX`].
+pub const DAY_PRODUCERS_KEPT: usize = 16_384;
+
 /// The producers that a table keeps however long they are idle.
 pub const IDLE_PRODUCERS_KEPT: usize = 2048;
 
@@ -292,14 +299,14 @@ impl Producers {
             self.spared.remove(&id);
             self.forget(id);
         }
-        let is_idle = |since: WallTime| {
-            Duration::from_micros(now.0.saturating_sub(since.0)) >= PRODUCER_IDLE_MIN
-        };
+        let idle_time = |since: WallTime| Duration::from_micros(now.0.saturating_sub(since.0));
         // An owner with other limits, or of release 0.4.0, may not have made new producers wait.
         let overflow = self.producers_max + self.idle_kept() + self.producers_max / 4;
         loop {
             let count = self.committed_count - self.spared.len();
-            let must_go = |since: WallTime| count > overflow || is_idle(since);
+            let is_large = count > DAY_PRODUCERS_KEPT.min(self.producers_max);
+            let idle_max = if is_large { PRODUCER_IDLE_MIN } else { PRODUCER_IDLE_MAX };
+            let must_go = |since: WallTime| count > overflow || idle_time(since) >= idle_max;
             if count <= self.idle_kept() || !must_go(self.unexamined_since) {
                 return;
             }

@@ -156,14 +156,18 @@ fn longest_idle_producer_is_forgotten_once_no_client_retries() {
 
 #[test]
 fn large_table_shrinks_when_its_producers_are_idle() {
-    let mut producers = crowd(1..=10_000, PRODUCERS_MAX);
+    let mut producers = crowd(1..=20_000, PRODUCERS_MAX);
     producers.forget_idle(WallTime(MINUTE_US), None);
-    assert_eq!(ids(&producers).len(), 10_000);
+    assert_eq!(ids(&producers).len(), 20_000);
 
-    producers.forget_idle(LATER, None);
+    for minutes in [16, 23 * 60] {
+        producers.forget_idle(WallTime(minutes * MINUTE_US), None);
+        assert_eq!(ids(&producers).len(), DAY_PRODUCERS_KEPT);
+    }
+    producers.forget_idle(WallTime(25 * 60 * MINUTE_US), None);
 
-    assert_eq!(ids(&producers), (7_953..=10_000).collect::<Vec<_>>());
-    assert_eq!(producers.entries_below(Offset(10_000)).len(), IDLE_PRODUCERS_KEPT + 1);
+    assert_eq!(ids(&producers), (17_953..=20_000).collect::<Vec<_>>());
+    assert_eq!(producers.entries_below(Offset(20_000)).len(), IDLE_PRODUCERS_KEPT + 1);
 }
 
 #[test]

@@ -54,6 +54,9 @@ pub(crate) fn write(node: &Components, text: &mut MetricsText) {
     let refused =
         shards.iter().map(|it| it.disk_full).sum::<u64>() + node.load.queue_reserve.refusals();
     text.counter("appends_disk_full_total", "Appends rejected for lack of disk space", refused);
+    let waiting = shards.iter().map(|shard| shard.too_many_producers).sum::<u64>();
+    let help = "Appends of new producers rejected because a partition remembers too many";
+    text.counter("appends_too_many_producers_total", help, waiting);
     of_packs(&packs, text);
     of_health(node, text);
 }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
-use palisade_engine_format::producers::PRODUCER_IDLE_MIN;
+use palisade_engine_format::producers::PRODUCER_IDLE_MAX;
 use palisade_sidecar::admin::AdminClient;
 use palisade_sidecar::client::{AppendOptions, DataClient, TransactionClient};
 use palisade_sidecar::types::TRANSACTIONS_STREAM;
@@ -150,7 +150,7 @@ async fn fill_disks(cluster: &Cluster) -> anyhow::Result<()> {
 async fn retry_after_crowd(cluster: &Cluster, loads: &kafka::Loads) -> anyhow::Result<()> {
     let meanwhile = async {
         if fastrand::u8(..4) > 0 {
-            cluster.set_clocks_ahead(PRODUCER_IDLE_MIN + Duration::from_mins(5));
+            cluster.set_clocks_ahead(PRODUCER_IDLE_MAX + Duration::from_mins(5));
         }
         kafka::send_crowd().await?;
         if fastrand::bool() {
