@@ -291,7 +291,7 @@ impl GroupClient {
                     .consume(&self.stream, partition, &ConsumerCall::CreateGroups, Duration::ZERO)
                     .await;
                 // The stream may exist although the first lookup has missed it.
-                if created.is_err() && !self.client.has_stream(&self.storage).await {
+                if created.is_err() && self.client.known_stream_id(&self.storage).await.is_err() {
                     return created.map(drop);
                 }
             }

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use futures_util::future::BoxFuture;
+use palisade_engine::Engine;
 use palisade_engine::transfer::Held;
-use palisade_engine::{Engine, PartitionId};
 #[cfg(feature = "cluster")]
 use palisade_sidecar::{admin::AdminClient, client::DataClient};
 

@@ -1,8 +1,9 @@
-"""A topic is deleted and created again under a running member of a classic group."""
+"""A topic is deleted and created again under a running producer or member of a group."""
 
 from types import ModuleType
 
 import pytest
+from confluent_kafka import Producer
 
 from cluster import Cluster
 from drivers import confluent, java, kafka_go, sarama
@@ -33,3 +34,20 @@ def test_member_reads_and_commits_the_new_topic(
 
         wait_until("the new records are committed", lambda: has_committed(5), 2 * DEADLINE_S)
         wait_until("all of them were read", lambda: {*new} <= {*member.records})
+
+
+def test_idempotent_producer_continues_in_the_new_topic(unstarted: Cluster, name: str) -> None:
+    unstarted.start_single_broker("--kafka-auto-create-topics false")
+    bootstrap, admin = unstarted.bootstrap, confluent.open_admin(unstarted.bootstrap)
+    producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True})
+    confluent.create_topic(bootstrap, name)
+    producer.produce(name, key="k", value="old")
+    assert producer.flush(DEADLINE_S) == 0
+    confluent.result(admin.delete_topics([name]))
+    confluent.create_topic(bootstrap, name)
+    confluent.produce(bootstrap, name, [Record(0, 0, "k", "first")])
+
+    producer.produce(name, key="k", value="new")
+
+    assert producer.flush(DEADLINE_S) == 0
+    assert [record.value for record in confluent.read_log(bootstrap, name)] == ["first", "new"]

@@ -2,7 +2,7 @@
 
 use kafka_protocol::messages as m;
 use palisade_kafka::messages::{self as p, ErrorCode};
-use palisade_kafka_records::{Producer, set_append_time};
+use palisade_kafka_records::{BatchBuilder, Producer, set_append_time};
 
 use crate::broker::Broker;
 use crate::client::{Client, batch, fetch, produce};
@@ -15,9 +15,13 @@ const VALUE_BYTES: usize = 512 << 10;
 
 /// A broker with the topic `t`, and the producer `tx`, which follows KIP-890.
 fn start() -> (Broker, Client, Producer) {
+    start_with(&[])
+}
+
+fn start_with(configs: &[(&str, &str)]) -> (Broker, Client, Producer) {
     let broker = Broker::start(&["--kafka-session-timeout", "10m"]);
     let mut client = broker.connect();
-    client.create("t", 1, &[]);
+    client.create("t", 1, configs);
     for (key, key_type) in [("tx", 1), ("g", 0)] {
         let find =
             m::FindCoordinatorRequest::default().with_key(key.into()).with_key_type(key_type);
@@ -41,7 +45,7 @@ fn succeed(client: &mut Client, call: impl Fn(&mut Client) -> ErrorCode) {
 }
 
 fn send(client: &mut Client, producer: &mut Producer, value_bytes: usize) {
-    let mut records = batch(Some(*producer), &[0], value_bytes);
+    let mut records = keyed(BatchBuilder::of(*producer), value_bytes);
     records[ATTRIBUTES_AT] |= TRANSACTIONAL;
     // This renews the checksum.
     set_append_time(&mut records, 1);
@@ -51,6 +55,11 @@ fn send(client: &mut Client, producer: &mut Producer, value_bytes: usize) {
         client.call_at(12, &request).responses[0].partition_responses[0].error_code
     });
     producer.sequence += 1;
+}
+
+fn keyed(mut batch: BatchBuilder, value_bytes: usize) -> Vec<u8> {
+    batch.push(0, Some(b"k"), Some(&vec![7; value_bytes]), [].into_iter());
+    batch.finish()
 }
 
 fn send_plain(client: &mut Client) {
@@ -106,6 +115,19 @@ fn abort_after_a_plain_record_ends_with_a_control_batch() {
     for offset in 1..5 {
         assert_eq!(fetch_once(&mut broker.connect(), offset), [(5, true)], "from {offset}");
     }
+}
+
+#[test]
+fn abort_after_a_full_response_ends_with_a_control_batch_in_a_compacted_topic() {
+    let (_broker, mut client, mut producer) = start_with(&[("cleanup.policy", "compact")]);
+    let large = keyed(BatchBuilder::default(), 1 << 20);
+    assert_eq!(client.produce("t", 0, large).error_code, ErrorCode::NONE);
+    (0..3).for_each(|_| send(&mut client, &mut producer, 1));
+    end(&mut client, &mut producer, false);
+    wait_for_stable_offset(&mut client, 5);
+
+    assert_eq!(fetch_once(&mut client, 0), [(1, false)]);
+    assert_eq!(fetch_once(&mut client, 1), [(5, true)]);
 }
 
 #[test]

@@ -171,6 +171,17 @@ mod tests {
     }
 
     #[test]
+    fn only_a_user_who_can_take_a_backup_holds_commits() {
+        let holds = |status, consume: &[&str]| {
+            let consume = consume.iter().map(ToString::to_string).collect();
+            Rights { status, consume, ..Rights::default() }.allow(Action::HoldCommits)
+        };
+
+        assert!(holds(true, &["orders"]));
+        assert!(!holds(true, &[]) && !holds(false, &["*"]));
+    }
+
+    #[test]
     fn empty_pattern_inner_star_and_long_list_are_refused() {
         let rule = |consume: &[&str]| {
             let consume = consume.iter().map(|it| (*it).to_owned()).collect();

@@ -94,7 +94,7 @@ impl Unclaimed {
             let name = format!("{}{GROUPS_SUFFIX}", stream.name);
             self.held(view, &name).next().is_some() || self.awaited(view).next().is_some()
         };
-        *self != Unclaimed::default()
+        !(self.by_name.is_empty() && self.awaited.is_empty())
             && stream.role() == StreamRole::Log
             && view.groups_of(stream).is_none()
             && is_in_doubt()

@@ -100,7 +100,7 @@ impl RouteFeed {
             }
         };
         let mut stream = ask_by_version(VERSION_11, context, voter, request).await?;
-        let mut table = RoutingTable::default();
+        let mut table = self.table.borrow().emptied();
         let mut has_changed = true;
         loop {
             for update in

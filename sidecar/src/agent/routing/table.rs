@@ -1,6 +1,6 @@
 //! The routing table: a node's copy of where every partition is served. No I/O.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use palisade_sidecar_metadata::state::{RESTORING_LABEL, STREAM_PARTITIONS_MAX, StreamRole};
@@ -8,6 +8,8 @@ use palisade_sidecar_metadata::wire::routes::{
     NodeRoute, OutOfSync, PartitionRoute, RouteUpdate, UNCLAIMED_GROUPS_LABEL,
 };
 use palisade_sidecar_metadata::wire::session::MetadataPoint;
+
+const DELETED_NAMES_MAX: usize = 1024;
 
 /// The cluster's nodes, streams, owners and replicas at one point of the metadata.
 ///
@@ -21,6 +23,8 @@ pub struct RoutingTable {
     /// The name of each stream, by id.
     names: Arc<BTreeMap<u128, Arc<str>>>,
     out_of_sync: Arc<OutOfSync>,
+    /// The streams whose deletion this node has seen last.
+    deleted_names: Arc<VecDeque<String>>,
 }
 
 /// A stream in the routing table.
@@ -120,6 +124,18 @@ impl RoutingTable {
         })
     }
 
+    /// Returns whether this node has lately seen a stream of that name being deleted. Clients may
+    /// still have state from that one.
+    #[must_use]
+    pub fn had_predecessor(&self, name: &str) -> bool {
+        self.deleted_names.iter().any(|deleted| deleted == name)
+    }
+
+    /// Returns the table from which a new feed starts.
+    pub(super) fn emptied(&self) -> RoutingTable {
+        RoutingTable { deleted_names: self.deleted_names.clone(), ..RoutingTable::default() }
+    }
+
     pub(super) fn apply(&mut self, update: RouteUpdate) {
         match update {
             RouteUpdate::Node(node) => drop(self.nodes.insert(node.id, Arc::new(node))),
@@ -143,6 +159,9 @@ impl RoutingTable {
                 if let Some(stream) = self.streams.remove(&name) {
                     Arc::make_mut(&mut self.names).remove(&stream.id);
                 }
+                let deleted_names = Arc::make_mut(&mut self.deleted_names);
+                deleted_names.truncate(DELETED_NAMES_MAX - 1);
+                deleted_names.push_front(name);
             }
             RouteUpdate::OutOfSync(replicas) => self.out_of_sync = Arc::new(replicas),
             RouteUpdate::Complete(at) => self.at = at,

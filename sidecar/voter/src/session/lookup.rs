@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use palisade_sidecar_metadata::net::stream::Stream;
-use palisade_sidecar_metadata::state::{NodeId, View};
+use palisade_sidecar_metadata::state::{GROUPS_SUFFIX, NodeId, View};
 use palisade_sidecar_metadata::wire::frame::{read_frame, send_encoded, within};
 use palisade_sidecar_metadata::wire::hello::Hello;
 use palisade_sidecar_metadata::wire::session::health::{

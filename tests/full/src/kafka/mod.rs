@@ -16,7 +16,7 @@ pub(crate) use crowd::send_crowd;
 pub(crate) use group::consume_in_group;
 pub(crate) use loads::{LOADS, Loads};
 pub(crate) use log_client::LogClient;
-pub(crate) use processor::Processors;
+pub(crate) use processor::{Processors, read_position};
 
 pub(crate) const PORT: u16 = 9092;
 pub(crate) const TOPIC: &str = "kafka";

@@ -98,9 +98,7 @@ impl Processors {
         if !self.output.exists() {
             return Ok(Vec::new());
         }
-        let read =
-            async || timeout(SESSION, read_position()).await?.map_err(|why| anyhow!("{why}"));
-        let position = until(read).await?;
+        let position = until(read_position).await?;
         let results = self.output.read_whole().await?;
         let mut history = transfers.history();
         let known = history.check();
@@ -113,6 +111,7 @@ impl Processors {
 }
 
 /// It fails while a transaction has a position pending.
-async fn read_position() -> Result<u64, Error> {
-    Ok(Coordinator::find(GROUP).await?.position(INPUT.stream).await?.try_into()?)
+pub(crate) async fn read_position() -> anyhow::Result<u64> {
+    let reading = async { Coordinator::find(GROUP).await?.position(INPUT.stream).await };
+    Ok(timeout(SESSION, reading).await?.map_err(|why| anyhow!("{why}"))?.try_into()?)
 }

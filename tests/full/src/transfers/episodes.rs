@@ -14,7 +14,7 @@ use palisade_workload::clients::{Clients, Plan};
 use palisade_workload::pace::Pace;
 use palisade_workload::target::{ADMIN_DEADLINE, Target, until};
 use palisade_workload::transfers::history::Place;
-use palisade_workload::transfers::{OUTPUT, PLACES, TransferWorkload, read_whole};
+use palisade_workload::transfers::{OUTPUT, PLACES, TransferWorkload, read_position, read_whole};
 use tokio::time::sleep;
 
 use super::Transfers;
@@ -60,6 +60,10 @@ pub(crate) async fn transfer_through(cluster: &Cluster, episode: Episode) -> any
         until(async || admitted(cluster.admin().configure(&request, ADMIN_DEADLINE).await?))
             .await?;
     }
+    if fastrand::bool() {
+        // This creates the coordinators of Kafka's groups, but not the storage of their positions.
+        until(kafka::read_position).await?;
+    }
     snapshots.push(snapshot_with(cluster, OUTPUT.stream).await?);
     let all = Plan::new(Pace::new(PACE), fastrand::u64(..));
     let plan = Plan { logs: Vec::new(), has_group: false, has_queue: false, ..all };
@@ -93,12 +97,22 @@ pub(crate) async fn transfer_through(cluster: &Cluster, episode: Episode) -> any
 
 /// A node is away at first, so that some commits have reached only a part of their partitions.
 async fn recover(cluster: &Cluster, snapshot: &[u8]) -> anyhow::Result<()> {
+    let read_native = async || read_position(&node::new_client(cluster)).await;
+    let native_before = until(read_native).await?;
+    let kafka_before = until(kafka::read_position).await?;
     let away = fastrand::choice(node::all(cluster)).context("the cluster has nodes")?;
     cluster.inject(if fastrand::bool() { Fault::Kill } else { Fault::Isolation }, away).await;
     cluster.restore_metadata(snapshot);
     sleep(OPERATOR_DELAY.mul_f64(fastrand::f64())).await;
     cluster.heal(away);
     sleep(OPERATOR_DELAY).await;
+    for (now, before) in
+        [(read_native().await, native_before), (kafka::read_position().await, kafka_before)]
+    {
+        if let Some(now) = now.ok().filter(|now| *now < before) {
+            cluster.fail(Check::Safety, format!("a position has gone from {before} back to {now}"));
+        }
+    }
     adopt_all(cluster).await?;
     let catalog = cluster.admin().catalog(ADMIN_DEADLINE).await?;
     let has_coordinators =

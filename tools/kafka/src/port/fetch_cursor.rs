@@ -295,7 +295,12 @@ impl Cursor {
         let Some(partition) = self.partition() else { return };
         let epoch = leader_epoch::of(self.last_epoch);
         let end = self.backlog_start;
-        match batch_over_gap(partition, self.next, end, epoch, room.allows_zstd).await {
+        let batch = if self.is_after_transaction {
+            Ok(end_marker(end.0 - 1, epoch).into())
+        } else {
+            batch_over_gap(partition, self.next, end, epoch, room.allows_zstd).await
+        };
+        match batch {
             Ok(batch) if self.has_room(room, batch.len()) => {
                 self.serve(batch, room);
                 self.next = end;

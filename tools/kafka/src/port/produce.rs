@@ -1,6 +1,7 @@
 //! Produce: validates each batch, and appends it as it has arrived.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +13,7 @@ use palisade_engine::{
     Sequences, ShardIndex, WallTime,
 };
 use palisade_kafka_records::{Batch, Compression, set_append_time};
+use palisade_sidecar::RoutingTable;
 use palisade_sidecar::security::{Action, Caller};
 use palisade_sidecar::types::Claim;
 
@@ -127,6 +129,7 @@ pub(super) struct Produce {
     terms: Terms,
     topics: Vec<TopicAppends>,
     queue: AppendQueue,
+    table: Arc<RoutingTable>,
 }
 
 impl Writers {
@@ -191,7 +194,7 @@ impl Writers {
             }
             topics.push((data.name, appends));
         }
-        Produce { terms, topics, queue }
+        Produce { terms, topics, queue, table }
     }
 
     async fn submit(
@@ -359,13 +362,15 @@ impl Produce {
             results[usize::try_from(token).expect("it was a count")] = Some(result);
         }
         let version = self.terms.version;
-        let mut respond = |(index, submitted): (i32, Result<Submitted, Refusal>)| {
-            let result = submitted
-                .and_then(|batch| Ok(batch.response(results[batch.token].take(), version)?));
-            PartitionProduceResponse { index, ..result.unwrap_or_else(refused) }
-        };
         let respond = |(name, appends): TopicAppends| {
-            let partition_responses = appends.into_iter().map(&mut respond).collect();
+            let is_recreated = || self.table.had_predecessor(&name);
+            let respond = |(index, submitted): (i32, Result<Submitted, Refusal>)| {
+                let result = submitted.and_then(|batch| {
+                    Ok(batch.response(results[batch.token].take(), version, is_recreated)?)
+                });
+                PartitionProduceResponse { index, ..result.unwrap_or_else(refused) }
+            };
+            let partition_responses = appends.into_iter().map(respond).collect();
             TopicProduceResponse { name, partition_responses }
         };
         let mut responses: Vec<_> = self.topics.into_iter().map(respond).collect();
@@ -390,7 +395,14 @@ impl Submitted {
         &self,
         result: Option<Result<Appended, AppendError>>,
         version: i16,
+        is_recreated: impl Fn() -> bool,
     ) -> Result<PartitionProduceResponse, Failure> {
+        // The producer's earlier batches may be in the deleted topic of the same name.
+        let is_forgotten = |error: &AppendError| match error {
+            AppendError::ProducerForgotten { .. } => true,
+            AppendError::OutOfOrder { expected: 0, .. } => is_recreated(),
+            _ => false,
+        };
         let log_start_offset = self.partition.watermarks().log_start.0.cast_signed();
         match result.ok_or_else(timed_out)? {
             Ok(appended) => Ok(PartitionProduceResponse {
@@ -399,7 +411,7 @@ impl Submitted {
                 log_start_offset,
                 ..Default::default()
             }),
-            Err(error @ AppendError::ProducerForgotten { .. }) => {
+            Err(error) if is_forgotten(&error) => {
                 // Under KIP-890 each transaction starts at 0, so an earlier batch is missing. Any
                 // other producer may be in order, and librdkafka would then end with that code.
                 if self.is_transactional && joining_of(version) == Joining::Begin {
@@ -466,7 +478,7 @@ mod tests {
             let partition = log.clone();
             let batch = Submitted { partition, token: 0, log_append_time_ms: -1, is_transactional };
             let forgotten = AppendError::ProducerForgotten { below: Offset(1) };
-            let response = batch.response(Some(Err(forgotten)), version);
+            let response = batch.response(Some(Err(forgotten)), version, || false);
             let response = response.unwrap_or_else(|failure| refused(failure.into()));
             (response.error_code, response.log_start_offset)
         };

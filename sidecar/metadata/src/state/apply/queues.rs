@@ -110,7 +110,7 @@ impl View {
     }
 
     /// Returns the stream that stores the consumer groups of `stream`.
-    pub(super) fn groups_of(&self, stream: &Stream) -> Option<&Stream> {
+    pub(in crate::state) fn groups_of(&self, stream: &Stream) -> Option<&Stream> {
         self.queues.as_ref()?;
         let groups = self.stream_by_name(&format!("{}{GROUPS_SUFFIX}", stream.name));
         groups.filter(|groups| groups.role() == StreamRole::Groups)
