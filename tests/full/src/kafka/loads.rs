@@ -70,8 +70,12 @@ impl Loads {
         for _ in 0..fastrand::u8(1..=3) {
             let mishap = [Mishap::WrongBroker, Mishap::Damaged, Mishap::LostAnswers];
             let mishap = mishap[fastrand::usize(..mishap.len())];
-            let commits = fastrand::u8(..8) > 0;
-            self.load(&mut producer, mishap, async { Ok(()) }, commits).await?;
+            let number = self.load(&mut producer, mishap, async { Ok(()) }).await?;
+            if fastrand::u8(..8) == 0 {
+                producer.end(false).await?;
+            } else {
+                self.commit(&mut producer, number).await?;
+            }
             pace.wait().await;
         }
         Ok(())
@@ -89,17 +93,23 @@ impl Loads {
             started.await.map_err(|error| anyhow!("{error}"))
         };
         let mut producer = until(start).await?;
-        let loaded = self.load(&mut producer, Mishap::LostAnswers, meanwhile, true).await;
-        loaded.map_err(|error| anyhow!("a transaction with late retries has failed: {error}"))
+        let failed = |error| anyhow!("a transaction with late retries has failed: {error}");
+        let loaded = self.load(&mut producer, Mishap::LostAnswers, meanwhile).await;
+        let number = loaded.map_err(failed)?;
+        until(async || {
+            producer.find_coordinator().await.map_err(failed)?;
+            self.commit(&mut producer, number).await.map_err(failed)
+        })
+        .await
     }
 
+    /// Begins a transaction, and returns its number once all of its batches count as delivered.
     async fn load(
         &self,
         producer: &mut TransactionalProducer,
         mishap: Mishap,
         meanwhile: impl Future<Output = Result<(), Error>>,
-        commits: bool,
-    ) -> Result<(), Error> {
+    ) -> Result<usize, Error> {
         let count = fastrand::usize(1..=4);
         let number = self.loads.borrow().len();
         self.loads.borrow_mut().push(Load { batches: count, outcome: Outcome::Open });
@@ -112,22 +122,18 @@ impl Loads {
         for _ in 0..RETRIES {
             delivered = send_from(producer, &batches, delivered, None).await;
             if delivered == count {
-                return self.end(producer, number, commits).await;
+                return Ok(number);
             }
             sleep(RETRY_PAUSE).await;
         }
         Err(format!("only {delivered} of {count} batches are delivered").into())
     }
 
-    async fn end(
+    async fn commit(
         &self,
         producer: &mut TransactionalProducer,
         number: usize,
-        commits: bool,
     ) -> Result<(), Error> {
-        if !commits {
-            return producer.end(false).await;
-        }
         self.loads.borrow_mut()[number].outcome = Outcome::Unknown;
         producer.end(true).await?;
         self.loads.borrow_mut()[number].outcome = Outcome::Committed;

@@ -65,6 +65,11 @@ impl TransactionalProducer {
         Ok(TransactionalProducer { name, topic, versions, connection, coordinator, producer })
     }
 
+    pub(super) async fn find_coordinator(&mut self) -> Result<(), Error> {
+        self.coordinator = Connection::default().find_coordinator(&self.name, 1).await?;
+        Ok(())
+    }
+
     /// Begins a transaction that may store an offset of `group`. With KIP-890, the brokers do that.
     pub(super) async fn begin(&mut self, group: Option<&str>) -> Result<(), Error> {
         if self.versions == WITH_KIP_890 {
