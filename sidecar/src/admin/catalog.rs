@@ -8,6 +8,7 @@ use palisade_sidecar_metadata::state::{
     Duty, Labelled, PausedRetention, QueueConfig, Stream, StreamRole, View,
 };
 use palisade_sidecar_metadata::status::Finding;
+use palisade_sidecar_metadata::wire::session::health::DiskUsage;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -34,6 +35,9 @@ pub struct Catalog {
     /// Release 0.4.0 reports only the sum.
     #[serde(default)]
     pub room_bytes: BTreeMap<String, u64>,
+    /// An id of each node's file system, by the node's name. Nodes with one id share their room.
+    #[serde(default)]
+    pub file_systems: BTreeMap<String, String>,
     /// The voter's time, in milliseconds since 1970. Release 0.3.0 does not report it.
     #[serde(default)]
     pub time_ms: Option<u64>,
@@ -77,7 +81,7 @@ impl Catalog {
     pub(super) fn of(
         view: &View,
         has_majority: bool,
-        room_bytes: BTreeMap<String, u64>,
+        disks: BTreeMap<String, DiskUsage>,
         silent_nodes: Vec<String>,
     ) -> Catalog {
         let entry = |stream: &Stream| CatalogEntry {
@@ -88,6 +92,10 @@ impl Catalog {
             queue: view.queue_config(stream.uuid).cloned(),
         };
         let streams = view.streams().map(entry).collect();
+        let rooms = disks.iter().map(|(node, disk)| (node.clone(), disk.room_bytes));
+        let room_bytes = BTreeMap::from_iter(rooms);
+        let file_systems =
+            disks.into_iter().filter_map(|(node, disk)| Some((node, disk.file_system?)));
         let nodes = view.nodes().filter(|node| node.duty != Duty::Retired);
         Catalog {
             cluster: view.cluster,
@@ -96,6 +104,7 @@ impl Catalog {
             streams,
             free_bytes: nodes.map(|node| room_bytes.get(&node.name)).sum(),
             room_bytes,
+            file_systems: file_systems.collect(),
             silent_nodes,
             unclaimed: view.unclaimed().names(view).map(str::to_owned).collect(),
             unheard_nodes: view.unclaimed().awaited(view).map(|node| node.name.clone()).collect(),

@@ -184,18 +184,16 @@ pub(super) async fn list_elections(State(source): State<Source>) -> Response {
 pub(super) async fn catalog(State(source): State<Source>) -> Response {
     let Some(view) = source.view() else { return no_metadata() };
     let health = source.role().map(MetadataRole::health);
-    let room_bytes = view.nodes().filter_map(|node| {
-        let bytes = health.as_ref()?.report(node.id)?.disk_usage.as_ref()?.room_bytes;
-        Some((node.name.clone(), bytes))
+    let disks = view.nodes().filter_map(|node| {
+        Some((node.name.clone(), health.as_ref()?.report(node.id)?.disk_usage.clone()?))
     });
-    let room_bytes = room_bytes.collect();
+    let disks = disks.collect();
     let silent = view.nodes().filter(|node| {
         let is_unheard = health.as_ref().is_some_and(|health| health.report(node.id).is_none());
         is_unheard && !node.gone && node.duty == Duty::Serving
     });
     let silent = silent.map(|node| node.name.clone()).collect();
-    Json(super::Catalog::of(&view, source.status().majority.held, room_bytes, silent))
-        .into_response()
+    Json(super::Catalog::of(&view, source.status().majority.held, disks, silent)).into_response()
 }
 
 pub(super) async fn stream(State(source): State<Source>, Path(name): Path<String>) -> Response {

@@ -38,6 +38,7 @@ pub(crate) fn summarize(
         room_bytes: available_bytes.saturating_sub(kept_bytes),
         largest: replicas.into_iter().filter(|it| it.bytes > unlisted_bytes_max).collect(),
         unlisted_bytes_max,
+        file_system: None,
     }
 }
 

@@ -1,5 +1,7 @@
 //! Measures the node's load: throughput, disk usage and client connections.
 
+use std::io;
+use std::path::Path;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -42,6 +44,24 @@ struct ByteCounts {
     read: u64,
 }
 
+/// The file system of the data directory.
+#[derive(Debug, Default)]
+struct Disk {
+    total_bytes: u64,
+    free_bytes: u64,
+    /// The machine's boot and the device.
+    file_system: String,
+}
+
+impl Disk {
+    fn of(directory: &Path) -> io::Result<Disk> {
+        let space = host::files().space(directory)?;
+        let boot = crc32fast::hash(&host::boot_id()?);
+        let file_system = format!("{boot:08x}:{}", host::files().device_number(directory)?);
+        Ok(Disk { total_bytes: space.total_bytes, free_bytes: space.available_bytes, file_system })
+    }
+}
+
 impl LoadMeter {
     pub(crate) fn latest(&self) -> NodeLoad {
         *lock(&self.latest)
@@ -67,14 +87,11 @@ impl LoadMeter {
         let connections_max =
             Descriptors::of_process().for_clients(partitions.len(), CONNECTIONS_MAX);
         connections.clients.set_limit(connections_max);
-        let (disk_bytes, disk_free_bytes) =
-            match host::files().space(&context.config().data_directory) {
-                Ok(disk) => (disk.total_bytes, disk.available_bytes),
-                Err(error) => {
-                    tracing::warn!(%error, "cannot read the free disk space");
-                    (0, 0)
-                }
-            };
+        let Disk { total_bytes: disk_bytes, free_bytes: disk_free_bytes, file_system } =
+            Disk::of(&context.config().data_directory).unwrap_or_else(|error| {
+                tracing::warn!(%error, "cannot read the free disk space");
+                Disk::default()
+            });
         let recycled_bytes: u64 = shards.iter().map(|shard| shard.recycled_bytes).sum();
         self.queue_reserve.measured(disk_bytes, disk_free_bytes + recycled_bytes);
         let sizes = partitions.iter().map(|it| ReplicaSize {
@@ -87,8 +104,10 @@ impl LoadMeter {
         // Journals shrink on a nearly full disk, and a few replicas use only a few shards.
         let journal_bytes = journal_bytes.min(disk_free_bytes / 4);
         let available_bytes = disk_free_bytes + recycled_bytes - journal_bytes;
-        *lock(&self.disk_usage) = (disk_bytes > 0)
-            .then(|| disk_usage::summarize(disk_bytes, available_bytes, sizes.collect()));
+        *lock(&self.disk_usage) = (disk_bytes > 0).then(|| DiskUsage {
+            file_system: Some(file_system),
+            ..disk_usage::summarize(disk_bytes, available_bytes, sizes.collect())
+        });
         let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
         *lock(&self.latest) = NodeLoad {
             append_bytes_per_s: window.rates.appended,

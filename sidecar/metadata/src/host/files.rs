@@ -64,6 +64,8 @@ pub trait FileSystem {
     fn space(&self, directory: &Path) -> io::Result<DiskSpace>;
     /// The type of the file system. Source: statfs(2).
     fn magic_number(&self, directory: &Path) -> io::Result<u64>;
+    /// A number that tells the file system from the others of this machine, until it reboots.
+    fn device_number(&self, directory: &Path) -> io::Result<u64>;
     fn findings(&self, directory: &Path) -> io::Result<Vec<StorageFinding>>;
     /// Counts an engine's files of kept records.
     fn count_kept_files(&self, data_directory: &Path) -> io::Result<usize>;

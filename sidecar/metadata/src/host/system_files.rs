@@ -11,7 +11,7 @@ use palisade_engine::id::StorageId;
 use palisade_engine::io::disk::DiskSpace;
 use palisade_engine::io::{LockedFile, StorageFinding, probe_storage};
 use palisade_engine::offline::kept_files;
-use rustix::fs::{CWD, RenameFlags, renameat_with, statfs, statvfs};
+use rustix::fs::{CWD, RenameFlags, renameat_with, stat, statfs, statvfs};
 use rustix::io::Errno;
 
 use super::files::{Exchange, File, FileLock, FileSystem, Mode};
@@ -87,6 +87,10 @@ impl FileSystem for SystemFiles {
 
     fn magic_number(&self, directory: &Path) -> io::Result<u64> {
         Ok(u64::try_from(statfs(directory)?.f_type).unwrap_or(0))
+    }
+
+    fn device_number(&self, directory: &Path) -> io::Result<u64> {
+        Ok(stat(directory)?.st_dev)
     }
 
     fn findings(&self, directory: &Path) -> io::Result<Vec<StorageFinding>> {

@@ -40,12 +40,24 @@ impl Shares {
         *share = share.saturating_add(bytes);
     }
 
-    /// A node that has not reported its room passes.
-    pub(super) fn check(&self, room_bytes: &BTreeMap<String, u64>, remedy: &str) -> Result<()> {
+    /// The nodes on one of the `file_systems` need room together. A node that has not reported its
+    /// room passes.
+    pub(super) fn check(
+        &self,
+        room_bytes: &BTreeMap<String, u64>,
+        file_systems: &BTreeMap<String, String>,
+        remedy: &str,
+    ) -> Result<()> {
+        let mut by_disk = BTreeMap::<_, u64>::new();
         for (node, share) in &self.0 {
-            if let Some(room) = room_bytes.get(node).filter(|room| share > *room) {
+            let total = by_disk.entry(file_systems.get(node).unwrap_or(node)).or_default();
+            *total = total.saturating_add(*share);
+        }
+        for node in self.0.keys() {
+            let share = by_disk[file_systems.get(node).unwrap_or(node)];
+            if let Some(room) = room_bytes.get(node).filter(|room| share > **room) {
                 return Err(BackupError::Refused(format!(
-                    "the node {node} would get {} MiB, and has room for {} MiB; {remedy}",
+                    "the disk of the node {node} would get {} MiB, and has room for {} MiB; {remedy}",
                     share.div_ceil(1 << 20),
                     room >> 20
                 )));
@@ -63,7 +75,22 @@ mod tests {
         let names = ["n1", "n2", "n3"].map(String::from);
         let room_bytes = names.clone().into_iter().zip(rooms).collect();
         let nodes = names.map(|name| (name, 0)).into();
-        Shares::estimate(partitions.into(), nodes, &room_bytes).check(&room_bytes, "").is_ok()
+        let shares = Shares::estimate(partitions.into(), nodes, &room_bytes);
+        shares.check(&room_bytes, &BTreeMap::new(), "").is_ok()
+    }
+
+    #[test]
+    fn nodes_on_one_file_system_share_their_room() {
+        let names = ["n1", "n2"].map(String::from);
+        let shares = Shares(names.clone().into_iter().zip([100; 2]).collect());
+        let room_bytes = names.clone().into_iter().zip([150; 2]).collect();
+        let fits = |ids: [&str; 2]| {
+            let file_systems = names.clone().into_iter().zip(ids.map(String::from)).collect();
+            shares.check(&room_bytes, &file_systems, "").is_ok()
+        };
+
+        assert!(fits(["a:1", "a:2"]));
+        assert!(!fits(["a:1", "a:1"]));
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use palisade_engine::WallTime;
-use palisade_sidecar::admin::{CatalogEntry, NodeEntry, RESTORING_LABEL};
+use palisade_sidecar::admin::{Catalog, CatalogEntry, NodeEntry, RESTORING_LABEL};
 use palisade_sidecar::types::{AUTOMATIC_POLICY_LABEL, Duty, Policy, REPLICAS_TARGET_LABEL};
 use tokio::time::{Instant, sleep};
 
@@ -71,8 +71,9 @@ impl Target for Cluster {
                 needed.fold(0, u64::saturating_add),
                 catalog.free_bytes.unwrap_or(u64::MAX),
             )?;
-            Shares::estimate(partitions, hosts.serving_nodes, &catalog.room_bytes)
-                .check(&catalog.room_bytes, "add space, or choose fewer streams or replicas")?;
+            let shares = Shares::estimate(partitions, hosts.serving_nodes, &catalog.room_bytes);
+            let remedy = "add space, or choose fewer streams or replicas";
+            shares.check(&catalog.room_bytes, &catalog.file_systems, remedy)?;
             Ok(notes)
         })
     }
@@ -110,9 +111,10 @@ impl Target for Cluster {
         streams: Vec<(&'a SavedStream, &'a [Destination])>,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let room_bytes = self.catalog().await?.room_bytes;
+            let Catalog { room_bytes, file_systems, .. } = self.catalog().await?;
             let bytes = streams.iter().map(|(saved, _)| saved.bytes()).fold(0, u64::saturating_add);
-            if room_bytes.values().all(|room| bytes <= *room) {
+            let bytes_max = bytes.saturating_mul(room_bytes.len() as u64);
+            if room_bytes.values().all(|room| bytes_max <= *room) {
                 return Ok(());
             }
             let mut lookups = Vec::new();
@@ -124,7 +126,7 @@ impl Target for Cluster {
                 nodes.iter().for_each(|node| shares.add(node, bytes));
             }
             let remedy = "add space, or move replicas away with `palisade partition replicas`";
-            shares.check(&room_bytes, remedy)
+            shares.check(&room_bytes, &file_systems, remedy)
         })
     }
 

@@ -136,6 +136,10 @@ impl FileSystem for Files {
         Ok(EXT4_MAGIC)
     }
 
+    fn device_number(&self, _: &Path) -> io::Result<u64> {
+        Ok(0)
+    }
+
     fn findings(&self, _: &Path) -> io::Result<Vec<StorageFinding>> {
         Ok(Vec::new())
     }

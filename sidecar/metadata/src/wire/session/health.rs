@@ -133,6 +133,9 @@ pub struct DiskUsage {
     pub largest: Vec<ReplicaSize>,
     /// No other replica of the node is larger.
     pub unlisted_bytes_max: u64,
+    /// Nodes with the same value share their room.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub file_system: Option<String>,
 }
 
 /// The disk space that one replica takes, with the space for its next appends.

@@ -424,7 +424,8 @@ fn replica_is_rebuilt_only_on_a_node_with_room_for_it() {
     cluster.start(4, "d");
     cluster.start(5, "e");
     let rebuild = |cluster: &mut Cluster, rooms_bytes: [u64; 2]| {
-        let usage = |room_bytes| DiskUsage { room_bytes, largest: vec![], unlisted_bytes_max: 400 };
+        let usage =
+            |room_bytes| DiskUsage { room_bytes, unlisted_bytes_max: 400, ..DiskUsage::default() };
         let rooms = [(2, 0), (4, rooms_bytes[0]), (5, rooms_bytes[1])];
         cluster.conditions.capacity =
             rooms.into_iter().map(|(node, room)| (NodeId(node), usage(room))).collect();
@@ -446,7 +447,7 @@ fn finished_copies_count_against_a_report_that_may_be_older() {
     cluster.create(10, 3).unwrap();
     cluster.settle();
     cluster.start(4, "d");
-    let usage = DiskUsage { room_bytes: 800, largest: vec![], unlisted_bytes_max: 100 };
+    let usage = DiskUsage { room_bytes: 800, unlisted_bytes_max: 100, ..DiskUsage::default() };
     cluster.conditions.capacity =
         [2, 4].map(|it| (NodeId(it), usage.clone())).into_iter().collect();
 
