@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::session::MetadataPoint;
 use crate::state::{LabelChange, Labelled, Node, Partition, Refusal, View};
 
-/// Only routes have this label, on a stream whose groups recovered metadata may not know.
-pub const UNCLAIMED_GROUPS_LABEL: &str = "palisade.unclaimed-groups";
+/// With more unclaimed names, any name counts as unclaimed. This keeps an update small.
+const UNCLAIMED_NAMES_MAX: usize = 1024;
 
 /// A node's request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +22,8 @@ pub enum LookupV11 {
     SetLabels(LabelChange),
     /// Like `WatchRoutes`, with the replicas that are out of sync. Only for voters of version 15.
     WatchRoutesAndReplicas,
+    /// Like `WatchRoutesAndReplicas`, with the unclaimed names. Only for voters of version 18.
+    WatchRoutesAndUnclaimed,
 }
 
 /// A voter's response to [`LookupV11::SetLabels`].
@@ -57,6 +59,33 @@ pub enum RouteUpdate {
     Complete(MetadataPoint),
     /// Replaces the last such update.
     OutOfSync(OutOfSync),
+    /// Replaces the last such update.
+    Unclaimed(UnclaimedNames),
+}
+
+/// The names under which a node has, or may have, partitions that recovered metadata does not know.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnclaimedNames {
+    names: BTreeSet<String>,
+    covers_all: bool,
+}
+
+impl UnclaimedNames {
+    /// Takes the names from the metadata.
+    #[must_use]
+    pub fn of(view: &View) -> UnclaimedNames {
+        let unclaimed = view.unclaimed();
+        let names = unclaimed.names(view).take(UNCLAIMED_NAMES_MAX).map(str::to_owned);
+        let names = BTreeSet::from_iter(names);
+        let is_cut = names.len() == UNCLAIMED_NAMES_MAX;
+        UnclaimedNames { names, covers_all: is_cut || unclaimed.awaited(view).next().is_some() }
+    }
+
+    /// Returns whether `name` is one of them.
+    #[must_use]
+    pub fn contains(&self, name: &str) -> bool {
+        self.covers_all || self.names.contains(name)
+    }
 }
 
 /// The replicas that are known not to be in sync. Its size does not grow with the partitions.

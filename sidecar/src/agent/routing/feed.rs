@@ -6,7 +6,7 @@ use std::time::Duration;
 use palisade_sidecar_metadata::rare_warning::RareWarning;
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::wire::routes::{LookupV11, RouteUpdate};
-use palisade_sidecar_metadata::wire::version::{VERSION_11, VERSION_15};
+use palisade_sidecar_metadata::wire::version::{VERSION_11, VERSION_15, VERSION_18};
 use tokio::sync::{Notify, watch};
 
 use super::table::RoutingTable;
@@ -92,12 +92,10 @@ impl RouteFeed {
         quorum: &QuorumView,
         voter: &str,
     ) -> Result<(), ConnectError> {
-        let request = |supported| {
-            if supported >= VERSION_15 {
-                LookupV11::WatchRoutesAndReplicas
-            } else {
-                LookupV11::WatchRoutes
-            }
+        let request = |supported| match supported {
+            VERSION_18.. => LookupV11::WatchRoutesAndUnclaimed,
+            VERSION_15.. => LookupV11::WatchRoutesAndReplicas,
+            _ => LookupV11::WatchRoutes,
         };
         let mut stream = ask_by_version(VERSION_11, context, voter, request).await?;
         let mut table = self.table.borrow().emptied();

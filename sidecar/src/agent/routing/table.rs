@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use palisade_sidecar_metadata::state::{RESTORING_LABEL, STREAM_PARTITIONS_MAX, StreamRole};
 use palisade_sidecar_metadata::wire::routes::{
-    NodeRoute, OutOfSync, PartitionRoute, RouteUpdate, UNCLAIMED_GROUPS_LABEL,
+    NodeRoute, OutOfSync, PartitionRoute, RouteUpdate, UnclaimedNames,
 };
 use palisade_sidecar_metadata::wire::session::MetadataPoint;
 
@@ -23,6 +23,7 @@ pub struct RoutingTable {
     /// The name of each stream, by id.
     names: Arc<BTreeMap<u128, Arc<str>>>,
     out_of_sync: Arc<OutOfSync>,
+    unclaimed: Arc<UnclaimedNames>,
     /// The streams whose deletion this node has seen last.
     deleted_names: Arc<VecDeque<String>>,
 }
@@ -55,13 +56,6 @@ impl StreamRoute {
             key == Self::KAFKA_TOPIC_LABEL || key.starts_with(Self::KAFKA_CONFIG_PREFIX)
         };
         self.labels.keys().any(is_kafka)
-    }
-
-    /// Returns whether the stream may have consumer groups that recovered metadata does not know.
-    /// Their positions are then unavailable, and must not count as missing.
-    #[must_use]
-    pub fn may_have_unclaimed_groups(&self) -> bool {
-        self.labels.contains_key(UNCLAIMED_GROUPS_LABEL)
     }
 
     /// Returns whether this is an ordinary log. Do not append to or read from any other stream: it
@@ -124,6 +118,13 @@ impl RoutingTable {
         })
     }
 
+    /// Returns whether a node may have a stream of that name that recovered metadata does not know.
+    /// If the table lacks the stream, its content is then unavailable, and not missing.
+    #[must_use]
+    pub fn may_be_unclaimed(&self, name: &str) -> bool {
+        self.unclaimed.contains(name)
+    }
+
     /// Returns whether this node has lately seen a stream of that name being deleted. Clients may
     /// still have state from that one.
     #[must_use]
@@ -164,6 +165,7 @@ impl RoutingTable {
                 deleted_names.push_front(name);
             }
             RouteUpdate::OutOfSync(replicas) => self.out_of_sync = Arc::new(replicas),
+            RouteUpdate::Unclaimed(names) => self.unclaimed = Arc::new(names),
             RouteUpdate::Complete(at) => self.at = at,
         }
     }

@@ -11,8 +11,7 @@ use palisade_sidecar_metadata::state::{
 use palisade_sidecar_metadata::status::Answer;
 use palisade_sidecar_metadata::wire::frame::{send_encoded, within};
 use palisade_sidecar_metadata::wire::routes::{
-    LabelAnswer, LookupV11, NodeRoute, OutOfSync, PartitionRoute, RouteUpdate,
-    UNCLAIMED_GROUPS_LABEL,
+    LabelAnswer, LookupV11, NodeRoute, OutOfSync, PartitionRoute, RouteUpdate, UnclaimedNames,
 };
 use palisade_sidecar_metadata::wire::session::MetadataPoint;
 use palisade_sidecar_metadata::wire::version::VERSION_11;
@@ -36,9 +35,12 @@ pub(super) async fn serve(
     request: LookupV11,
 ) -> Result<(), WireError> {
     match request {
-        LookupV11::WatchRoutes => feed(context, stream, None).await,
+        LookupV11::WatchRoutes => feed(context, stream, None, None).await,
         LookupV11::WatchRoutesAndReplicas => {
-            feed(context, stream, Some(OutOfSync::default())).await
+            feed(context, stream, Some(OutOfSync::default()), None).await
+        }
+        LookupV11::WatchRoutesAndUnclaimed => {
+            feed(context, stream, Some(OutOfSync::default()), Some(UnclaimedNames::default())).await
         }
         LookupV11::SetLabels(change) => {
             send_encoded(stream, &encode_as(VERSION_11, &set_labels(context, change).await)).await
@@ -78,6 +80,7 @@ async fn feed(
     context: &SessionContext,
     stream: &mut net::stream::Stream,
     mut out_of_sync: Option<OutOfSync>,
+    mut unclaimed: Option<UnclaimedNames>,
 ) -> Result<(), WireError> {
     let mut applied = context.role.applied();
     let mut sent = Arc::new(View::default());
@@ -91,6 +94,13 @@ async fn feed(
             && now != *sent
         {
             updates.insert(0, RouteUpdate::OutOfSync(now.clone()));
+            *sent = now;
+        }
+        if let Some(sent) = &mut unclaimed
+            && let now = UnclaimedNames::of(&view)
+            && now != *sent
+        {
+            updates.insert(0, RouteUpdate::Unclaimed(now.clone()));
             *sent = now;
         }
         for updates in updates.chunks(UPDATES_PER_MESSAGE_MAX) {
@@ -125,14 +135,12 @@ fn updates(before: &View, now: &View) -> Vec<RouteUpdate> {
         let update = |partitions: &[(u32, PartitionRoute)]| RouteUpdate::Stream {
             id: stream.uuid.as_u128(),
             name: stream.name.clone(),
-            labels: labels_of(now, stream),
+            labels: labels_of(now, labelled),
             partition_count: u32::try_from(stream.partitions.len()).unwrap_or(u32::MAX),
             partitions: partitions.to_vec(),
         };
         updates.extend(changed.chunks(PARTITIONS_PER_UPDATE_MAX).map(update));
-        let has_new_labels = before.labels(labelled) != now.labels(labelled)
-            || old.is_some_and(|old| hides_groups(before, old) != hides_groups(now, stream));
-        if changed.is_empty() && has_new_labels {
+        if changed.is_empty() && before.labels(labelled) != now.labels(labelled) {
             updates.push(update(&[]));
         }
     }
@@ -151,14 +159,6 @@ fn changed_partitions(old: Option<&Stream>, stream: &Stream) -> Vec<(u32, Partit
     changed.map(|(index, partition)| (index, PartitionRoute::of(partition))).collect()
 }
 
-fn labels_of(view: &View, stream: &Stream) -> BTreeMap<String, String> {
-    let mut labels = view.labels(Labelled::Stream(stream.uuid)).cloned().unwrap_or_default();
-    if hides_groups(view, stream) {
-        labels.insert(UNCLAIMED_GROUPS_LABEL.to_owned(), String::new());
-    }
-    labels
-}
-
-fn hides_groups(view: &View, stream: &Stream) -> bool {
-    view.unclaimed().hides_groups_of(view, stream)
+fn labels_of(view: &View, labelled: Labelled) -> BTreeMap<String, String> {
+    view.labels(labelled).cloned().unwrap_or_default()
 }

@@ -334,7 +334,7 @@ impl Positions {
     }
 
     /// Yields the result for each of the topics that stores offsets. One that is deleted meanwhile
-    /// has the default result.
+    /// has the default result, and one whose offsets may be unclaimed has an error.
     fn calls<T: Default, F: Future<Output = Result<T, ClientError>>>(
         &self,
         topics: Vec<String>,
@@ -344,9 +344,8 @@ impl Positions {
         let mut calls = Vec::new();
         let mut unclaimed = Vec::new();
         for name in topics {
-            let Some(topic) = topic(&table, &name) else { continue };
-            let Some(storage) = storage_of(&table, &name) else {
-                if topic.may_have_unclaimed_groups() {
+            let Some((topic, storage)) = topic(&table, &name).zip(storage_of(&table, &name)) else {
+                if table.may_be_unclaimed(&format!("{name}{GROUPS_SUFFIX}")) {
                     unclaimed.push((name, Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)));
                 }
                 continue;
