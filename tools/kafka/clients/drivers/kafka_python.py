@@ -39,8 +39,11 @@ def consume(member: Member) -> None:
         isolation_level=member.isolation,
     )
     with closing(consumer):
+        # A consumer that joins without the topic's metadata joins again once it has that. If a poll
+        # times out during such a join, kafka-python 3.0.13 never takes its assignment.
+        consumer.partitions_for_topic(member.topic)
         while not member.stopping.is_set():
-            for batch in consumer.poll(200).values():
+            for batch in consumer.poll(1000).values():
                 member.records += [
                     Record.decode(m.partition, m.offset, m.key, m.value, m.headers) for m in batch
                 ]
