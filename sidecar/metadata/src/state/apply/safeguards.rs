@@ -215,7 +215,8 @@ impl View {
     }
 
     fn check_adoption(&self, uuid: Uuid, create: &CreateStream) -> Result<(), Refusal> {
-        if self.stream_by_name(&create.name).is_some() {
+        let known = self.stream_by_name(&create.name);
+        if known.is_some_and(|known| self.unclaimed.holder_of_namesake(self, known).is_some()) {
             return Err(Refusal::BadChange {
                 rule: format!(
                     "the metadata has another stream {}; if that one was deleted before the \
