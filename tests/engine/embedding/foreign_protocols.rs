@@ -127,7 +127,7 @@ fn crowd_of_producers_is_remembered_across_a_restart_until_it_is_idle() {
 
     assert_eq!(world.run(send(&log, (1, 0, 0), 1)).expect("it is remembered"), 0);
 
-    world.machine().clock().jump(Wall, Duration::from_mins(16));
+    world.machine().clock().jump(Wall, Duration::from_hours(25));
     world.run(send(&log, (2_100, 0, 5), 1)).expect("the next batch");
 
     assert_eq!(world.run(send(&log, (53, 0, 0), 1)).expect("it is among the last 2,048"), 5 * 52);
