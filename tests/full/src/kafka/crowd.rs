@@ -12,18 +12,16 @@ use palisade_workload::target::until;
 use super::connection::{Connection, any_broker, check};
 use super::loads::LOADS;
 
-/// A few more producers than a partition keeps however idle they are.
-const CROWD: i64 = 2_100;
 const CROWD_CONNECTIONS: usize = 20;
 /// No broker hands out this producer id, or those after it, within a run.
 const CROWD_FIRST_ID: i64 = 1 << 40;
 
-/// Lets many idempotent producers append one batch each to the topic of the loads.
-pub(crate) async fn send_crowd() -> Result<(), Error> {
+/// Lets `count` idempotent producers append one batch each to the topic of the loads.
+pub(crate) async fn send_crowd(count: usize) -> Result<(), Error> {
     let send_share = async |first| {
         let mut connection = Connection::default();
         let mut leader = None;
-        for id in (CROWD_FIRST_ID..CROWD_FIRST_ID + CROWD).skip(first).step_by(CROWD_CONNECTIONS) {
+        for id in (CROWD_FIRST_ID..).take(count).skip(first).step_by(CROWD_CONNECTIONS) {
             until(async || {
                 let sent = send_once(&mut connection, &mut leader, id).await;
                 ensure!(sent.is_ok(), "a producer of the crowd is refused: {sent:?}");

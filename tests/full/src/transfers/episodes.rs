@@ -4,7 +4,9 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
-use palisade_engine_format::producers::PRODUCER_IDLE_MAX;
+use palisade_engine_format::producers::{
+    DAY_PRODUCERS_KEPT, IDLE_PRODUCERS_KEPT, PRODUCER_IDLE_MIN,
+};
 use palisade_sidecar::admin::AdminClient;
 use palisade_sidecar::client::{AppendOptions, DataClient, TransactionClient};
 use palisade_sidecar::types::TRANSACTIONS_STREAM;
@@ -31,6 +33,9 @@ const FREE_BYTES: u64 = 48 << 20;
 const FILLING_RECORD_BYTES: usize = 40 << 10;
 /// The space that a partition has already taken holds fewer.
 const FILLING_RECORDS_MAX: usize = 2_000;
+
+/// A crowd has this many more producers than a partition keeps.
+const CROWD_MARGIN: usize = 50;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Episode {
@@ -160,13 +165,13 @@ async fn fill_disks(cluster: &Cluster) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The producer may count as idle by then, and another replica may have taken over.
+/// The producer counts as idle by then, and another replica may have taken over.
 async fn retry_after_crowd(cluster: &Cluster, loads: &kafka::Loads) -> anyhow::Result<()> {
     let meanwhile = async {
-        if fastrand::u8(..4) > 0 {
-            cluster.set_clocks_ahead(PRODUCER_IDLE_MAX + Duration::from_mins(5));
-        }
-        kafka::send_crowd().await?;
+        // A day would exceed the transaction's timeout, so only a large crowd displaces a producer.
+        let kept = if fastrand::u8(..4) == 0 { DAY_PRODUCERS_KEPT } else { IDLE_PRODUCERS_KEPT };
+        cluster.set_clocks_ahead(PRODUCER_IDLE_MIN + Duration::from_mins(5));
+        kafka::send_crowd(kept + CROWD_MARGIN).await?;
         if fastrand::bool() {
             let owner = node::owner_of(cluster, kafka::LOADS).await?;
             cluster.inject(Fault::Kill, owner).await;
