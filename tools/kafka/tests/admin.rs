@@ -180,6 +180,16 @@ fn concurrent_changes_of_different_configs_all_take_effect() {
 }
 
 #[test]
+fn negative_limit_is_reported_as_it_was_set() {
+    let broker = Broker::start(&[]);
+    let mut client = broker.connect();
+
+    client.create("t", 1, &[("retention.bytes", "-2")]);
+
+    assert_eq!(overrides(&mut client)["retention.bytes"], "-2");
+}
+
+#[test]
 fn value_out_of_range_is_adjusted_at_creation_and_refused_as_a_change() {
     let broker = Broker::start(&[]);
     let mut client = broker.connect();

@@ -315,7 +315,12 @@ impl TopicConfig {
     /// Returns the value of each config. Those that Kafka 4 has dropped appear only if they are
     /// set.
     pub(crate) fn values(&self) -> BTreeMap<&str, String> {
-        let limit = |limit: u64| if limit == 0 { "-1".to_owned() } else { limit.to_string() };
+        // Any negative value means no limit, and Kafka reports the one that was set.
+        let limit = |name, limit: u64| match self.asked(name) {
+            _ if limit > 0 => limit.to_string(),
+            Some(asked) if asked.starts_with('-') => asked.clone(),
+            _ => "-1".to_owned(),
+        };
         let segment_bytes = match self.segment_bytes {
             0 => PartitionSettings::default().segment_bytes,
             bytes => bytes,
@@ -332,8 +337,8 @@ impl TopicConfig {
             ("max.message.bytes", batch_bytes_max(self.asked("max.message.bytes")).to_string()),
             (MIN_IN_SYNC, self.min_in_sync.to_string()),
             (MAJORITY_POLICY, policy),
-            ("retention.bytes", limit(self.retention_bytes)),
-            ("retention.ms", limit(self.retention_ms)),
+            ("retention.bytes", limit("retention.bytes", self.retention_bytes)),
+            ("retention.ms", limit("retention.ms", self.retention_ms)),
             ("segment.bytes", segment_bytes.to_string()),
         ]);
         let cleanup = COMPACTION_CONFIGS.into_iter().chain([POLICY]);
