@@ -15,6 +15,7 @@ const SLACK_SHARE: usize = 4;
 pub(super) struct EntryList {
     entries: Vec<ProducerEntry>,
     holes: usize,
+    first_hole: Option<usize>,
 }
 
 impl EntryList {
@@ -38,9 +39,11 @@ impl EntryList {
         let index = self.index_of(offset);
         self.entries[index].producer.id = 0;
         self.holes += 1;
+        self.first_hole = Some(self.first_hole.map_or(index, |first| first.min(index)));
         if self.holes > self.slack() {
             self.entries.retain(|entry| entry.producer.id != 0);
             self.holes = 0;
+            self.first_hole = None;
             if self.entries.capacity() > 2 * (self.entries.len() + self.slack()) {
                 self.entries.shrink_to(self.entries.len() + self.slack());
             }
@@ -51,6 +54,12 @@ impl EntryList {
     pub(super) fn starting_at(&self, start: Offset) -> impl Iterator<Item = &ProducerEntry> {
         let first = self.entries.partition_point(|entry| entry.base_offset < start);
         self.entries[first..].iter().filter(|entry| entry.producer.id != 0)
+    }
+
+    /// Returns the first entries, as far as they are below `end` and have no hole between them.
+    pub(super) fn dense_start(&self, end: Offset) -> &[ProducerEntry] {
+        let below = &self.entries[..self.entries.partition_point(|entry| entry.base_offset < end)];
+        &below[..self.first_hole.map_or(below.len(), |hole| hole.min(below.len()))]
     }
 
     fn slack(&self) -> usize {

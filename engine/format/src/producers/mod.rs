@@ -380,9 +380,13 @@ impl Producers {
         };
         let mut displaced: Vec<_> = uncommitted.clone().filter_map(displace).collect();
         displaced.sort_unstable();
+        let mut entries = Vec::with_capacity(self.committed.len() + self.uncommitted.len() + 1);
+        // The idle producers come first, and are copied as one block.
+        let first_displaced = displaced.first().map_or(end, |first| end.min(*first));
+        entries.extend_from_slice(self.committed.dense_start(first_displaced));
+        let rest = entries.last().map_or(0, |last| last.base_offset.0.saturating_add(1));
+        let committed = self.committed.starting_at(Offset(rest)).take_while(is_below);
         let mut displaced = displaced.into_iter().peekable();
-        let mut entries = Vec::with_capacity(self.committed.len() + 1);
-        let committed = self.committed.starting_at(Offset::ZERO).take_while(is_below);
         let is_kept = |entry: &&ProducerEntry| displaced.next_if_eq(&entry.base_offset).is_none();
         entries.extend(committed.chain(uncommitted).filter(is_kept).copied());
         let below = self.forgotten_below.min(end);
