@@ -277,7 +277,7 @@ impl Checkpoint {
     /// Encodes the checkpoint. The encoding is deterministic.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        ENVELOPE.wrap(&encode_checkpoint(self))
+        encode_checkpoint(ENVELOPE, self)
     }
 
     /// Decodes the checkpoint at the start of `bytes`.

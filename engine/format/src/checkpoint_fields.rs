@@ -8,8 +8,9 @@ use super::checkpoint::{
     QuarantinedRange, SegmentPoint, SegmentState, StoredSettings, SuspectFlags,
 };
 use super::descriptor::Descriptor;
+use super::envelope::{Envelope, WRAPPED_HEADER_BYTES};
 use super::error::FormatError;
-use super::fields::{FieldReader, FieldVec};
+use super::fields::{FieldReader, FieldVec, FieldWriter};
 use super::group::Chain;
 use super::journal::{FrameSequence, JournalMark};
 use crate::WallTime;
@@ -24,9 +25,13 @@ const UNKNOWN_END: u64 = u64::MAX;
 /// The encoded size of a [`ProducerEntry`].
 pub const PRODUCER_ENTRY_BYTES: usize = 48;
 
-pub(crate) fn encode_checkpoint(checkpoint: &Checkpoint) -> Vec<u8> {
-    // Enough for most rows, of which a shard encodes 100,000 at once.
-    let mut fields = FieldVec { bytes: Vec::with_capacity(512) };
+/// Returns the wrapped checkpoint. One with many producers has megabytes, so it is never copied.
+pub(crate) fn encode_checkpoint(envelope: Envelope, checkpoint: &Checkpoint) -> Vec<u8> {
+    // The rest fits for most rows, of which a shard encodes 100,000 at once. A row with many
+    // producers also gets room for its segments and its tail.
+    let producer_bytes = checkpoint.producers.len() * PRODUCER_ENTRY_BYTES;
+    let mut fields = FieldVec { bytes: Vec::with_capacity(512 + producer_bytes / 8 * 9) };
+    fields.raw(&[0; WRAPPED_HEADER_BYTES]);
     fields.u64(checkpoint.sequence);
     fields.u128(checkpoint.partition.stream.0);
     fields.u32(checkpoint.partition.index.0);
@@ -72,6 +77,7 @@ pub(crate) fn encode_checkpoint(checkpoint: &Checkpoint) -> Vec<u8> {
     if let Some(boot) = checkpoint.boot {
         fields.u128(boot.0);
     }
+    envelope.wrap_in_place(&mut fields.bytes);
     fields.bytes
 }
 
@@ -176,7 +182,10 @@ fn decode_descriptor(fields: &mut FieldReader<'_>) -> Result<Option<Descriptor>,
     }
 }
 
-pub fn encode_producer(fields: &mut FieldVec, entry: &ProducerEntry) {
+#[inline]
+pub fn encode_producer(target: &mut FieldVec, entry: &ProducerEntry) {
+    let mut bytes = [0; PRODUCER_ENTRY_BYTES];
+    let mut fields = FieldWriter::at(&mut bytes, 0);
     fields.u64(entry.producer.id);
     fields.u32(entry.producer.epoch);
     fields.u64(entry.producer.sequence);
@@ -184,6 +193,7 @@ pub fn encode_producer(fields: &mut FieldVec, entry: &ProducerEntry) {
     fields.u32(entry.records);
     fields.u64(entry.append_time.0);
     fields.u64(entry.epoch.packed());
+    target.raw(&bytes);
 }
 
 pub fn decode_producer(fields: &mut FieldReader<'_>) -> Result<ProducerEntry, FormatError> {

@@ -117,7 +117,7 @@ fn contradicting_checkpoint_is_refused() {
 #[test]
 fn list_longer_than_the_bytes_is_refused_before_allocating() {
     let mut fields = super::super::fields::FieldVec::default();
-    fields.raw(&encode_checkpoint(&checkpoint(1))[..8 + 16 + 4]);
+    fields.raw(&payload_of(&checkpoint(1))[..8 + 16 + 4]);
     fields.count(1);
     fields.raw(b"s");
     fields.raw(&[0; 1 + 3 * 8 + 8 + 4 + 8]);
@@ -139,7 +139,7 @@ proptest! {
     fn changed_payload_under_a_matching_crc_never_panics(
         changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..6),
     ) {
-        let mut payload = encode_checkpoint(&checkpoint(1));
+        let mut payload = payload_of(&checkpoint(1));
         for (at, value) in changes {
             let at = at.index(payload.len());
             payload[at] = value;
@@ -155,4 +155,8 @@ proptest! {
         bytes[bit / 8] ^= 1 << (bit % 8);
         assert!(Checkpoint::decode(&bytes).is_err());
     }
+}
+
+fn payload_of(checkpoint: &Checkpoint) -> Vec<u8> {
+    checkpoint.encode().split_off(crate::envelope::WRAPPED_HEADER_BYTES)
 }

@@ -132,14 +132,20 @@ impl Envelope {
 
     /// Fills `target`, which must be large enough, with a header, `payload` and zero padding.
     pub(crate) fn wrap_into(self, payload: &[u8], target: &mut [u8]) {
-        let mut fields = FieldWriter::at(target, ENVELOPE_BYTES);
+        let (wrapped, rest) = target.split_at_mut(WRAPPED_HEADER_BYTES + payload.len());
+        wrapped[WRAPPED_HEADER_BYTES..].copy_from_slice(payload);
+        rest.fill(0);
+        self.wrap_in_place(wrapped);
+    }
+
+    /// Writes the header at the start of `wrapped`, whose other bytes are the payload.
+    pub(crate) fn wrap_in_place(self, wrapped: &mut [u8]) {
+        let (header, payload) = wrapped.split_at_mut(WRAPPED_HEADER_BYTES);
+        let mut fields = FieldWriter::at(header, ENVELOPE_BYTES);
         fields.u32(u32::try_from(payload.len()).expect("payloads have limits far below 4 GiB"));
         fields.u32(crc32fast::hash(payload));
         fields.u32(0);
-        fields.raw(payload);
-        let end = fields.position();
-        target[end..].fill(0);
-        self.seal(&mut target[..WRAPPED_HEADER_BYTES]);
+        self.seal(header);
     }
 
     /// Returns the size of the whole structure, according to the header at the start of `bytes`.

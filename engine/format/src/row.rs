@@ -57,7 +57,7 @@ pub fn encode_row(checkpoint: &Checkpoint, tail: RowTail) -> Vec<u8> {
     let RowTail { transactions, compaction, mut spans } = tail;
     let mut fields = FieldVec::default();
     if let Some(transactions) = transactions {
-        fields.bytes = WITH_TRANSACTIONS.wrap(&encode_checkpoint(checkpoint));
+        fields.bytes = encode_checkpoint(WITH_TRANSACTIONS, checkpoint);
         fields.u8(TRANSACTIONS);
         transactions.encode(&mut fields);
     } else {
