@@ -288,3 +288,15 @@ fn mistyped_place_is_refused() {
         assert_eq!(palisade(&arguments, b"").status.code(), Some(3), "{command}");
     }
 }
+
+#[test]
+fn restore_waits_for_a_new_node_until_it_has_measured_its_disk() {
+    let cluster = Cluster::formed(1, 1);
+
+    cluster.until("the node has reported its room", || {
+        let catalog = cluster.get("v1", "/v1/catalog").json;
+        let has_room = catalog["room_bytes"]["n1"].is_u64();
+        assert!(has_room || catalog["silent_nodes"] == json!(["n1"]), "{catalog}");
+        has_room
+    });
+}

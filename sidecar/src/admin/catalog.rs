@@ -41,7 +41,8 @@ pub struct Catalog {
     /// The voter's time, in milliseconds since 1970. Release 0.3.0 does not report it.
     #[serde(default)]
     pub time_ms: Option<u64>,
-    /// The nodes that may get new replicas, but do not report to this voter.
+    /// The nodes that may get new replicas, but do not report to this voter, or have not measured
+    /// their disk yet.
     #[serde(default)]
     pub silent_nodes: Vec<String>,
     /// The names under which nodes have partitions that recovered metadata does not know.

@@ -189,7 +189,11 @@ pub(super) async fn catalog(State(source): State<Source>) -> Response {
     });
     let disks = disks.collect();
     let silent = view.nodes().filter(|node| {
-        let is_unheard = health.as_ref().is_some_and(|health| health.report(node.id).is_none());
+        // A node measures its disk once its engine has opened.
+        let is_unheard = health.as_ref().is_some_and(|health| {
+            let report = health.report(node.id);
+            report.is_none_or(|report| report.is_starting && report.disk_usage.is_none())
+        });
         is_unheard && !node.gone && node.duty == Duty::Serving
     });
     let silent = silent.map(|node| node.name.clone()).collect();

@@ -67,6 +67,10 @@ impl LoadMeter {
         *lock(&self.latest)
     }
 
+    pub(crate) fn has_measured(&self) -> bool {
+        lock(&self.window).began.is_some()
+    }
+
     pub(crate) fn disk_usage(&self) -> Option<DiskUsage> {
         lock(&self.disk_usage).clone()
     }

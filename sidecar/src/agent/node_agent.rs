@@ -532,8 +532,6 @@ async fn run_session(
         let mut stopping = node.context.lifecycle().watch_stop();
         let context = &node.context;
         let measure_load = || node.load.tick(context, &node.connections);
-        // A restore relies on the free space in the first health report.
-        measure_load();
         let serving = async {
             tokio::join!(
                 health::run(node.health_monitor()),

@@ -96,8 +96,8 @@ async fn keep_reporting(monitor: &HealthMonitor) {
     let mut lags = LagSample::default();
     while !monitor.context.lifecycle().has_failed() {
         opened_at = opened_at.or(monitor.context.addresses().bound_data().map(|_| Instant::now()));
-        let is_starting =
-            opened_at.is_none_or(|at| at.elapsed() < monitor.context.timings().unresponsive());
+        let is_starting = !monitor.load.has_measured()
+            || opened_at.is_none_or(|at| at.elapsed() < monitor.context.timings().unresponsive());
         lags.refresh(&monitor.assignments, monitor.context.engine());
         monitor.health.publish(measure(monitor, &lags, &mut findings, is_starting));
         let deletions = &monitor.assignments.deletions;
