@@ -87,16 +87,18 @@ impl Unclaimed {
             .filter(|name| self.held(view, name).next().is_some())
     }
 
-    /// Returns whether a node has, or may have, consumer groups of the log `stream` that the metadata
-    /// does not know. No group may then count as having no position.
-    pub fn hides_groups_of(&self, view: &View, stream: &Stream) -> bool {
+    /// Returns whether a node has, or may have, consumer groups of the log `name` that the metadata
+    /// does not know. No group may then count as having no position. The log may be unclaimed too,
+    /// and served by a node that has elected itself.
+    pub fn hides_groups_of(&self, view: &View, name: &str) -> bool {
+        let lacks_groups =
+            |stream: &Stream| stream.role() == StreamRole::Log && view.groups_of(stream).is_none();
         let is_in_doubt = || {
-            let name = format!("{}{GROUPS_SUFFIX}", stream.name);
+            let name = format!("{name}{GROUPS_SUFFIX}");
             self.held(view, &name).next().is_some() || self.awaited(view).next().is_some()
         };
         !(self.by_name.is_empty() && self.awaited.is_empty())
-            && stream.role() == StreamRole::Log
-            && view.groups_of(stream).is_none()
+            && view.stream_by_name(name).is_none_or(lacks_groups)
             && is_in_doubt()
     }
 
@@ -145,7 +147,7 @@ impl Unclaimed {
     /// Refuses to delete a stream without its unclaimed groups, which the next stream of that name
     /// could adopt. If a node has such a stream already, the groups may be its own.
     pub(super) fn check_deletion(&self, view: &View, stream: &Stream) -> Result<(), Refusal> {
-        if !self.hides_groups_of(view, stream) || self.holder_of_namesake(view, stream).is_some() {
+        if !self.hides_groups_of(view, &stream.name) || self.holder_of_namesake(view, stream).is_some() {
             return Ok(());
         }
         self.check_free(view, &format!("{}{GROUPS_SUFFIX}", stream.name))

@@ -125,7 +125,7 @@ fn stream_is_deleted_only_with_its_unclaimed_groups() {
     let [_, known, groups, _] = cluster.lost();
     let deletion = Command::DeleteStream { stream: known.uuid, expected_version: None };
     let state = |Recovered(Log { view, .. }): &Recovered| {
-        let hides = view.unclaimed().hides_groups_of(view, view.stream(known.uuid).unwrap());
+        let hides = view.unclaimed().hides_groups_of(view, &known.name);
         (hides, code_of(view.dry_run(&deletion)))
     };
     cluster.report(A, &[]);
@@ -136,6 +136,24 @@ fn stream_is_deleted_only_with_its_unclaimed_groups() {
     assert_eq!(state(&cluster), (true, "bad_change"));
     assert_eq!(cluster.adopt(&groups, B), "done");
     assert_eq!(state(&cluster), (false, "done"));
+}
+
+#[test]
+fn groups_of_an_unclaimed_stream_do_not_count_as_missing() {
+    let mut cluster = Recovered::new();
+    let [late, _, groups, _] = cluster.lost();
+    let groups = HeldStream { name: "late.__groups".into(), ..groups };
+    let hidden = |Recovered(Log { view, .. }): &Recovered| {
+        ["late", "other"].map(|name| view.unclaimed().hides_groups_of(view, name))
+    };
+    cluster.report(A, &[]);
+    assert_eq!(hidden(&cluster), [true, true]);
+
+    cluster.report(B, &[late.clone(), groups.clone()]);
+
+    assert_eq!(hidden(&cluster), [true, false]);
+    assert_eq!([&late, &groups].map(|held| cluster.adopt(held, B)), ["done"; 2]);
+    assert_eq!(hidden(&cluster), [false, false]);
 }
 
 #[test]

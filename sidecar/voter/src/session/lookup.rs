@@ -100,8 +100,8 @@ async fn answer(
 fn owners_of(view: &View, name: &str) -> LookupAnswer {
     let at = MetadataPoint { lineage: view.lineage, index: view.index };
     let Some(stream) = view.stream_by_name(name) else {
-        let grouped = name.strip_suffix(GROUPS_SUFFIX).and_then(|name| view.stream_by_name(name));
-        let is_in_doubt = grouped.is_some_and(|log| view.unclaimed().hides_groups_of(view, log));
+        let log = name.strip_suffix(GROUPS_SUFFIX);
+        let is_in_doubt = log.is_some_and(|log| view.unclaimed().hides_groups_of(view, log));
         // Without a point, the answer does not prove that there are no groups.
         let at = if is_in_doubt { MetadataPoint::default() } else { at };
         return LookupAnswer::UnknownStream { at };

@@ -74,6 +74,10 @@ pub(crate) fn has_storage(table: &RoutingTable, topic: &str) -> bool {
     storage_of(table, topic).is_some()
 }
 
+fn may_have_unclaimed_storage(table: &RoutingTable, topic: &str) -> bool {
+    table.may_be_unclaimed(&format!("{topic}{GROUPS_SUFFIX}"))
+}
+
 impl Positions {
     pub(crate) fn new(cluster: Arc<Cluster>) -> Positions {
         Positions {
@@ -345,7 +349,7 @@ impl Positions {
         let mut unclaimed = Vec::new();
         for name in topics {
             let Some((topic, storage)) = topic(&table, &name).zip(storage_of(&table, &name)) else {
-                if table.may_be_unclaimed(&format!("{name}{GROUPS_SUFFIX}")) {
+                if may_have_unclaimed_storage(&table, &name) {
                     unclaimed.push((name, Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)));
                 }
                 continue;
@@ -355,7 +359,8 @@ impl Positions {
             calls.push(async move {
                 let result = call.await.or_else(|error| {
                     let table = self.cluster.table();
-                    if ids.iter().any(|id| table.stream_by_id(*id).is_none()) {
+                    let is_gone = ids.iter().any(|id| table.stream_by_id(*id).is_none());
+                    if is_gone && !may_have_unclaimed_storage(&table, &name) {
                         return Ok(T::default());
                     }
                     Err(failed(&error, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS))
