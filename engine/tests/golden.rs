@@ -188,7 +188,8 @@ fn checkpoint(sequence: u64) -> Checkpoint {
             records: 3,
             append_time: stamp().append_time,
             epoch: stamp().epoch,
-        }],
+        }]
+        .into(),
         closed: vec![closed()],
         quarantined: vec![QuarantinedRange {
             segment: closed().segment,

@@ -60,6 +60,7 @@ use super::envelope::Envelope;
 use super::error::{FormatError, Structure};
 use super::group::Chain;
 use super::journal::JournalMark;
+use super::producers::ProducerList;
 use crate::WallTime;
 use crate::id::{BootId, Epoch, Offset, PartitionId, Position, SegmentId, StreamName};
 
@@ -234,7 +235,7 @@ pub struct Checkpoint {
     /// The start offset of each epoch, in order.
     pub epochs: Vec<EpochStart>,
     /// The recent batches of each producer, for deduplication.
-    pub producers: Vec<ProducerEntry>,
+    pub producers: ProducerList,
     /// The closed segments, oldest first.
     pub closed: Vec<ClosedSegment>,
     /// The corrupt ranges.
@@ -277,7 +278,7 @@ impl Checkpoint {
     /// Encodes the checkpoint. The encoding is deterministic.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        encode_checkpoint(ENVELOPE, self)
+        encode_checkpoint(ENVELOPE, self, |_| {}).whole().into_owned()
     }
 
     /// Decodes the checkpoint at the start of `bytes`.

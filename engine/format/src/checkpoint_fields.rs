@@ -8,6 +8,7 @@ use super::checkpoint::{
     QuarantinedRange, SegmentPoint, SegmentState, StoredSettings, SuspectFlags,
 };
 use super::descriptor::Descriptor;
+use super::encoded_row::EncodedRow;
 use super::envelope::{Envelope, WRAPPED_HEADER_BYTES};
 use super::error::FormatError;
 use super::fields::{FieldReader, FieldVec, FieldWriter};
@@ -25,12 +26,14 @@ const UNKNOWN_END: u64 = u64::MAX;
 /// The encoded size of a [`ProducerEntry`].
 pub const PRODUCER_ENTRY_BYTES: usize = 48;
 
-/// Returns the wrapped checkpoint. One with many producers has megabytes, so it is never copied.
-pub(crate) fn encode_checkpoint(envelope: Envelope, checkpoint: &Checkpoint) -> Vec<u8> {
-    // The rest fits for most rows, of which a shard encodes 100,000 at once. A row with many
-    // producers also gets room for its segments and its tail.
-    let producer_bytes = checkpoint.producers.len() * PRODUCER_ENTRY_BYTES;
-    let mut fields = FieldVec { bytes: Vec::with_capacity(512 + producer_bytes / 8 * 9) };
+/// Returns the wrapped checkpoint, followed by what `add_tail` writes.
+pub(crate) fn encode_checkpoint(
+    envelope: Envelope,
+    checkpoint: &Checkpoint,
+    add_tail: impl FnOnce(&mut FieldVec),
+) -> EncodedRow {
+    // This fits most rows, of which a shard encodes 100,000 at once.
+    let mut fields = FieldVec { bytes: Vec::with_capacity(512) };
     fields.raw(&[0; WRAPPED_HEADER_BYTES]);
     fields.u64(checkpoint.sequence);
     fields.u128(checkpoint.partition.stream.0);
@@ -53,7 +56,7 @@ pub(crate) fn encode_checkpoint(envelope: Envelope, checkpoint: &Checkpoint) -> 
         fields.u64(entry.start.0);
     }
     fields.count(checkpoint.producers.len());
-    checkpoint.producers.iter().for_each(|entry| encode_producer(&mut fields, entry));
+    let producers_at = fields.bytes.len();
     fields.count(checkpoint.closed.len());
     checkpoint.closed.iter().for_each(|closed| encode_closed(&mut fields, closed));
     fields.count(checkpoint.quarantined.len());
@@ -77,8 +80,12 @@ pub(crate) fn encode_checkpoint(envelope: Envelope, checkpoint: &Checkpoint) -> 
     if let Some(boot) = checkpoint.boot {
         fields.u128(boot.0);
     }
-    envelope.wrap_in_place(&mut fields.bytes);
-    fields.bytes
+    let (header, payload) = fields.bytes.split_at_mut(WRAPPED_HEADER_BYTES);
+    let (before, after) = payload.split_at(producers_at - WRAPPED_HEADER_BYTES);
+    let pieces = [before].into_iter().chain(checkpoint.producers.blocks()).chain([after]);
+    envelope.write_header(header, pieces);
+    add_tail(&mut fields);
+    EncodedRow::new(fields.bytes, &checkpoint.producers, producers_at)
 }
 
 pub(crate) fn decode_checkpoint(
@@ -100,7 +107,7 @@ pub(crate) fn decode_checkpoint(
         let epoch = Epoch::from_packed(fields.u64()?);
         Ok(EpochStart { epoch, start: Offset(fields.u64()?) })
     })?;
-    let producers = fields.list(PRODUCER_ENTRY_BYTES, decode_producer)?;
+    let producers = fields.list(PRODUCER_ENTRY_BYTES, decode_producer)?.into();
     let closed = fields.list(57, decode_closed)?;
     let quarantined = fields.list(40, decode_range)?;
     let active = decode_active(fields)?;

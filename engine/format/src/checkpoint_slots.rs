@@ -250,8 +250,8 @@ mod tests {
             1
         ]);
         grown.epochs.clear();
-        let entry = grown.producers[0];
-        grown.producers = vec![entry; 1000];
+        let entry = grown.producers.to_vec()[0];
+        grown.producers = vec![entry; 1000].into();
 
         write(&mut file, &grown);
 

@@ -40,7 +40,8 @@ pub(crate) fn checkpoint(sequence: u64) -> Checkpoint {
             records: 2,
             append_time: WallTime(1002),
             epoch: epoch(7),
-        }],
+        }]
+        .into(),
         closed: vec![closed(0), closed(1)],
         quarantined: vec![QuarantinedRange {
             segment: SegmentId(0xabc1),
@@ -80,7 +81,7 @@ fn checkpoint_round_trips() {
     let bare = Checkpoint {
         descriptor: None,
         epochs: Vec::new(),
-        producers: Vec::new(),
+        producers: ProducerList::default(),
         closed: Vec::new(),
         quarantined: Vec::new(),
         active: None,

@@ -132,18 +132,27 @@ impl Envelope {
 
     /// Fills `target`, which must be large enough, with a header, `payload` and zero padding.
     pub(crate) fn wrap_into(self, payload: &[u8], target: &mut [u8]) {
-        let (wrapped, rest) = target.split_at_mut(WRAPPED_HEADER_BYTES + payload.len());
-        wrapped[WRAPPED_HEADER_BYTES..].copy_from_slice(payload);
-        rest.fill(0);
-        self.wrap_in_place(wrapped);
+        let (header, rest) = target.split_at_mut(WRAPPED_HEADER_BYTES);
+        rest[..payload.len()].copy_from_slice(payload);
+        rest[payload.len()..].fill(0);
+        self.write_header(header, [payload]);
     }
 
-    /// Writes the header at the start of `wrapped`, whose other bytes are the payload.
-    pub(crate) fn wrap_in_place(self, wrapped: &mut [u8]) {
-        let (header, payload) = wrapped.split_at_mut(WRAPPED_HEADER_BYTES);
+    /// Writes the header of a payload that is given in pieces.
+    pub(crate) fn write_header<'a>(
+        self,
+        header: &mut [u8],
+        payload: impl IntoIterator<Item = &'a [u8]>,
+    ) {
+        let mut payload_bytes = 0;
+        let mut checksum = crc32fast::Hasher::new();
+        for piece in payload {
+            payload_bytes += piece.len();
+            checksum.update(piece);
+        }
         let mut fields = FieldWriter::at(header, ENVELOPE_BYTES);
-        fields.u32(u32::try_from(payload.len()).expect("payloads have limits far below 4 GiB"));
-        fields.u32(crc32fast::hash(payload));
+        fields.u32(u32::try_from(payload_bytes).expect("payloads have limits far below 4 GiB"));
+        fields.u32(checksum.finalize());
         fields.u32(0);
         self.seal(header);
     }

@@ -17,6 +17,7 @@ pub mod compaction;
 mod compression;
 pub mod copy_list;
 pub mod descriptor;
+mod encoded_row;
 mod encoding;
 #[cfg(test)]
 mod encoding_tests;

@@ -11,8 +11,9 @@
 //!
 //! The highest values mean unknown, as do the offsets after the last span.
 
-use super::checkpoint::{Checkpoint, WITH_TRANSACTIONS};
+use super::checkpoint::{Checkpoint, ENVELOPE, WITH_TRANSACTIONS};
 use super::checkpoint_fields::encode_checkpoint;
+pub use super::encoded_row::EncodedRow;
 use super::error::{FormatError, Structure};
 use super::fields::{FieldReader, FieldVec};
 use crate::WallTime;
@@ -53,25 +54,23 @@ pub fn truncate_spans(spans: &mut Vec<TimestampSpan>, end: Offset) {
 }
 
 /// Encodes a row. Offsets beyond the checkpoint's end may be used again, so they are not indexed.
-pub fn encode_row(checkpoint: &Checkpoint, tail: RowTail) -> Vec<u8> {
+pub fn encode_row(checkpoint: &Checkpoint, tail: RowTail) -> EncodedRow {
     let RowTail { transactions, compaction, mut spans } = tail;
-    let mut fields = FieldVec::default();
-    if let Some(transactions) = transactions {
-        fields.bytes = encode_checkpoint(WITH_TRANSACTIONS, checkpoint);
-        fields.u8(TRANSACTIONS);
-        transactions.encode(&mut fields);
-    } else {
-        fields.bytes = checkpoint.encode();
-    }
-    if let Some(state) = compaction {
-        fields.u8(COMPACTION_STATE);
-        state.encode(&mut fields);
-    }
-    truncate_spans(&mut spans, checkpoint.next_offset);
-    if !spans.is_empty() {
-        encode_spans(&mut fields, &spans);
-    }
-    fields.bytes
+    let envelope = if transactions.is_some() { WITH_TRANSACTIONS } else { ENVELOPE };
+    encode_checkpoint(envelope, checkpoint, |fields| {
+        if let Some(transactions) = transactions {
+            fields.u8(TRANSACTIONS);
+            transactions.encode(fields);
+        }
+        if let Some(state) = compaction {
+            fields.u8(COMPACTION_STATE);
+            state.encode(fields);
+        }
+        truncate_spans(&mut spans, checkpoint.next_offset);
+        if !spans.is_empty() {
+            encode_spans(fields, &spans);
+        }
+    })
 }
 
 fn encode_spans(fields: &mut FieldVec, spans: &[TimestampSpan]) {

@@ -8,6 +8,8 @@
 //!
 //! A patch copies no more bytes than the old row has.
 
+use std::borrow::Cow;
+use std::collections::HashMap;
 use std::ops::Range;
 
 use super::error::{FormatError, Structure};
@@ -62,36 +64,90 @@ fn common_bytes(old: &[u8], new: &[u8]) -> usize {
     whole + old[whole..].iter().zip(&new[whole..]).take_while(|(old, new)| old == new).count()
 }
 
-/// Returns the patch that turns `old` into `new`. It copies no more than `old` has.
-pub fn diff(old: &[u8], new: &[u8]) -> Vec<u8> {
-    let index = BlockIndex::of(old);
-    let mut patch = FieldVec::default();
-    let mut add_step = |copied: Range<usize>, added: &[u8]| {
-        [copied.start, copied.len(), added.len()].into_iter().for_each(|it| patch.count(it));
-        patch.raw(added);
-    };
-    let mut copied = 0..0;
-    let mut added_start = 0;
-    let mut at = 0;
-    let mut budget = old.len();
-    while let Some(block) = new[at..].first_chunk().filter(|_| budget > 0) {
-        let Some(found) = index.find(block) else {
-            at += 1;
-            continue;
-        };
-        // The match may have begun before the block that the index has.
-        let earlier = old[..found].iter().rev().zip(new[added_start..at].iter().rev());
-        let back = earlier.take_while(|(old, new)| old == new).count();
-        let start = found - back;
-        at -= back;
-        let bytes = common_bytes(&old[start..], &new[at..]).min(budget);
-        add_step(std::mem::replace(&mut copied, start..start + bytes), &new[added_start..at]);
-        at += bytes;
-        added_start = at;
-        budget -= bytes;
+/// A patch that is being written.
+#[derive(Default)]
+struct Patch {
+    steps: FieldVec,
+    /// The range of the step that is not written yet.
+    copied: Range<usize>,
+}
+
+impl Patch {
+    fn copy(&mut self, range: Range<usize>) {
+        if self.copied.end != range.start {
+            self.end_step(&[]);
+            self.copied.start = range.start;
+        }
+        self.copied.end = range.end;
     }
-    add_step(copied, &new[added_start..]);
-    patch.bytes
+
+    fn add(&mut self, added: &[u8]) {
+        if !added.is_empty() {
+            self.end_step(added);
+        }
+    }
+
+    fn end_step(&mut self, added: &[u8]) {
+        let copied = std::mem::take(&mut self.copied);
+        if !copied.is_empty() || !added.is_empty() {
+            let counts = [copied.start, copied.len(), added.len()];
+            counts.into_iter().for_each(|count| self.steps.count(count));
+            self.steps.raw(added);
+        }
+    }
+
+    /// Makes `new` of `old`, which is at `old_start` in its row. It copies no more than `old` has.
+    fn compare(&mut self, old: &[u8], old_start: usize, new: &[u8]) {
+        let index = BlockIndex::of(old);
+        let mut added_start = 0;
+        let mut at = 0;
+        let mut budget = old.len();
+        while let Some(block) = new[at..].first_chunk().filter(|_| budget > 0) {
+            let Some(found) = index.find(block) else {
+                at += 1;
+                continue;
+            };
+            // The match may have begun before the block that the index has.
+            let earlier = old[..found].iter().rev().zip(new[added_start..at].iter().rev());
+            let back = earlier.take_while(|(old, new)| old == new).count();
+            let start = found - back;
+            at -= back;
+            let bytes = common_bytes(&old[start..], &new[at..]).min(budget);
+            self.add(&new[added_start..at]);
+            self.copy(old_start + start..old_start + start + bytes);
+            at += bytes;
+            added_start = at;
+            budget -= bytes;
+        }
+        self.add(&new[added_start..]);
+    }
+}
+
+/// Returns the patch that turns one row into another, each given in pieces. A piece whose memory
+/// both rows share is not read.
+pub(crate) fn diff(old: &[&[u8]], new: &[&[u8]]) -> Vec<u8> {
+    let indexes: HashMap<_, _> = old.iter().copied().map(std::ptr::from_ref).zip(0..).collect();
+    let mut patch = Patch::default();
+    let (mut old_next, mut new_next, mut old_start) = (0, 0, 0);
+    for (index, &piece) in new.iter().enumerate() {
+        let found = indexes.get(&std::ptr::from_ref(piece)).filter(|found| **found >= old_next);
+        let Some(&found) = found else { continue };
+        let skipped = joined(&old[old_next..found]);
+        patch.compare(&skipped, old_start, &joined(&new[new_next..index]));
+        let start = old_start + skipped.len();
+        patch.copy(start..start + piece.len());
+        (old_next, new_next, old_start) = (found + 1, index + 1, start + piece.len());
+    }
+    patch.compare(&joined(&old[old_next..]), old_start, &joined(&new[new_next..]));
+    patch.end_step(&[]);
+    patch.steps.bytes
+}
+
+pub(crate) fn joined<'a>(pieces: &[&'a [u8]]) -> Cow<'a, [u8]> {
+    match pieces {
+        [piece] => Cow::Borrowed(piece),
+        _ => Cow::Owned(pieces.concat()),
+    }
 }
 
 /// Returns the row that `patch` makes of `old`.
@@ -131,7 +187,7 @@ mod tests {
                 new.splice(start..end, (0..random.usize(..100)).map(|_| random.u8(..values)));
             }
 
-            let patch = diff(&old, &new);
+            let patch = diff(&[&old], &[&new]);
 
             assert_eq!(apply(&old, &patch), Ok(new), "seed {seed}");
             assert!(values < 255 || patch.len() < 600, "seed {seed}: {} bytes", patch.len());
@@ -147,7 +203,7 @@ mod tests {
             new.drain(number * 100_000..number * 100_000 + 48);
         }
 
-        let patch = diff(&old, &new);
+        let patch = diff(&[&old], &[&new]);
 
         assert!(apply(&old, &patch) == Ok(new));
         assert!(patch.len() < 20 * 48, "{} bytes", patch.len());

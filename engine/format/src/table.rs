@@ -25,6 +25,8 @@
 //! A pack's fields have 8 bytes each, and its times are the lowest and highest last time of its
 //! runs. Its flags (1) are 1 if the rows include its batches, and 2 if it was a bulk file.
 
+use std::borrow::Cow;
+
 use super::envelope::Envelope;
 use super::error::{FormatError, Structure};
 use super::fields::{FieldReader, FieldVec};
@@ -57,7 +59,7 @@ pub struct TableVersion {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TableEntry<'a> {
     /// A partition and its encoded checkpoint.
-    Row(PartitionId, &'a [u8]),
+    Row(PartitionId, Cow<'a, [u8]>),
     /// A partition and the difference from its previous row.
     Patch(PartitionId, &'a [u8]),
     Deleted(PartitionId),
@@ -130,10 +132,15 @@ impl<'a> TableEntry<'a> {
             fields.u32(partition.index.0);
         };
         match self {
-            TableEntry::Row(partition, bytes) | TableEntry::Patch(partition, bytes) => {
-                of_partition(if matches!(self, TableEntry::Row(..)) { 1 } else { 7 }, partition);
-                fields.count(bytes.len());
-                fields.raw(bytes);
+            TableEntry::Row(partition, row) => {
+                of_partition(1, partition);
+                fields.count(row.len());
+                fields.raw(row);
+            }
+            TableEntry::Patch(partition, patch) => {
+                of_partition(7, partition);
+                fields.count(patch.len());
+                fields.raw(patch);
             }
             TableEntry::Deleted(partition) => of_partition(2, partition),
             TableEntry::Lost(partition, loss_generation) => {
@@ -163,10 +170,13 @@ impl<'a> TableEntry<'a> {
     fn decode(fields: &mut FieldReader<'a>) -> Result<TableEntry<'a>, FormatError> {
         Ok(match fields.u8()? {
             kind @ (1 | 7) => {
-                let entry = if kind == 1 { TableEntry::Row } else { TableEntry::Patch };
                 let partition = decode_partition(fields)?;
-                let bytes = fields.u32()?;
-                entry(partition, fields.raw(bytes as usize)?)
+                let count = fields.u32()?;
+                let bytes = fields.raw(count as usize)?;
+                match kind {
+                    1 => TableEntry::Row(partition, bytes.into()),
+                    _ => TableEntry::Patch(partition, bytes),
+                }
             }
             2 => TableEntry::Deleted(decode_partition(fields)?),
             3 => TableEntry::Pack(decode_pack(fields)?),
@@ -219,7 +229,7 @@ mod tests {
             position: Position::ZERO,
             is_partial: true,
             entries: vec![
-                TableEntry::Row(partition, b"a checkpoint"),
+                TableEntry::Row(partition, b"a checkpoint".into()),
                 TableEntry::Deleted(partition),
                 TableEntry::Pack(super::super::pack::tests::entry()),
                 TableEntry::PackRemoved(PackId(9)),

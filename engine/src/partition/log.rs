@@ -226,7 +226,7 @@ impl LogListener for PartitionLog {
             committed_generation: fence.committed_generation(),
             suspect_flags: fence.suspect_flags_in(loss_generation),
             epochs: epochs.filter(|entry| entry.start <= watermarks.durable).copied().collect(),
-            producers: sequencer.producers().entries_below(watermarks.durable),
+            producers: sequencer.producers().list_below(watermarks.durable),
             transactions: sequencer.transactions().map(|table| Box::new(table.spans().clone())),
         }
     }
@@ -283,7 +283,7 @@ impl LogState {
         let mut sequencer = Sequencer::new(
             Watermarks::recovered(log_start, committed, log_end),
             EpochHistory::from_entries(summary.epochs),
-            Producers::from_entries(&summary.producers, context.limits.producers_max),
+            Producers::from_entries(&summary.producers.to_vec(), context.limits.producers_max),
             last_time,
         );
         sequencer.set_transactions(summary.transactions.map(|spans| *spans));

@@ -4,10 +4,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use palisade_engine_format::id::{Epoch, Offset};
+use palisade_engine_format::producers::ProducerList;
 use palisade_engine_format::transaction::Spans;
-use palisade_engine_format::{
-    Descriptor, EpochStart, LogPoint, ProducerEntry, SuspectFlags, Watermarks,
-};
+use palisade_engine_format::{Descriptor, EpochStart, LogPoint, SuspectFlags, Watermarks};
 use palisade_engine_io::disk::DiskError;
 
 use crate::log::lifecycle::NoSpace;
@@ -62,7 +61,7 @@ pub struct LogSummary {
     pub committed_generation: u64,
     pub suspect_flags: SuspectFlags,
     pub epochs: Vec<EpochStart>,
-    pub producers: Vec<ProducerEntry>,
+    pub producers: ProducerList,
     /// The store only keeps them. They may end before or after the log.
     pub transactions: Option<Box<Spans>>,
 }

@@ -110,8 +110,8 @@ pub(crate) fn row_tail(input: &[u8]) {
         spans.forget_below(Offset(2));
         black_box(spans.lists_for(Offset(2)..spans.covered()).count());
     }
-    let again =
-        tail_of_row(&encode_row(&checkpoint, tail.clone())).expect("an encoded row decodes");
+    let again = tail_of_row(&encode_row(&checkpoint, tail.clone()).whole())
+        .expect("an encoded row decodes");
     assert_eq!((again.transactions, again.compaction), (tail.transactions, tail.compaction));
 }
 

@@ -5,15 +5,19 @@
 //! its only times are the append times in the log.
 
 mod entry_list;
+mod producer_list;
 #[cfg(test)]
 mod tests;
 mod verdict;
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 use std::time::Duration;
 
 use self::entry_list::EntryList;
+pub use self::producer_list::ProducerList;
+use self::producer_list::block_of;
 pub use self::verdict::Verdict;
 use crate::id::{Epoch, Offset};
 use crate::transaction::{Spans, TransactionId};
@@ -370,31 +374,45 @@ impl Producers {
     /// producer id 0 records that producers were forgotten, and the offset below which they
     /// appended.
     #[must_use]
-    pub fn entries_below(&self, end: Offset) -> Vec<ProducerEntry> {
-        let is_below = |entry: &&ProducerEntry| entry.base_offset < end;
-        let uncommitted = self.uncommitted.iter().take_while(is_below);
+    pub fn list_below(&self, end: Offset) -> ProducerList {
+        let uncommitted = self.uncommitted.iter().take_while(|entry| entry.base_offset < end);
         let mut kept = BTreeMap::new();
         let displace = |entry: &ProducerEntry| {
             let id = entry.producer.id;
             kept.entry(id).or_insert_with(|| self.by_id[&id].committed).push(entry.base_offset)
         };
-        let mut displaced: Vec<_> = uncommitted.clone().filter_map(displace).collect();
+        let mut displaced: Vec<_> = uncommitted.filter_map(displace).collect();
         displaced.sort_unstable();
-        let mut entries = Vec::with_capacity(self.committed.len() + self.uncommitted.len() + 1);
-        // The idle producers come first, and are copied as one block.
-        let first_displaced = displaced.first().map_or(end, |first| end.min(*first));
-        entries.extend_from_slice(self.committed.dense_start(first_displaced));
-        let rest = entries.last().map_or(0, |last| last.base_offset.0.saturating_add(1));
-        let committed = self.committed.starting_at(Offset(rest)).take_while(is_below);
-        let mut displaced = displaced.into_iter().peekable();
-        let is_kept = |entry: &&ProducerEntry| displaced.next_if_eq(&entry.base_offset).is_none();
-        entries.extend(committed.chain(uncommitted).filter(is_kept).copied());
+        let mut list = ProducerList::default();
+        let mut start = Offset::ZERO;
         let below = self.forgotten_below.min(end);
         if below > Offset::ZERO {
-            let index = entries.partition_point(|entry| entry.base_offset <= below);
-            entries.insert(index, forgotten_entry(below));
+            start = end.min(Offset(below.0.saturating_add(1)));
+            self.encode(Offset::ZERO..start, &displaced, &mut list);
+            list.push(block_of(&[forgotten_entry(below)]));
         }
-        entries
+        self.encode(start..end, &displaced, &mut list);
+        list
+    }
+
+    /// Adds the entries in `offsets` to `list`, except those in the sorted `displaced`.
+    fn encode(&self, offsets: Range<Offset>, displaced: &[Offset], list: &mut ProducerList) {
+        let mut start = offsets.start;
+        for gap in displaced.iter().filter(|gap| offsets.contains(gap)) {
+            self.committed.encode(start..*gap, list);
+            start = Offset(gap.0 + 1);
+        }
+        self.committed.encode(start..offsets.end, list);
+        let is_kept = |ProducerEntry { base_offset, .. }: &&ProducerEntry| {
+            offsets.contains(base_offset) && displaced.binary_search(base_offset).is_err()
+        };
+        list.push(block_of(&Vec::from_iter(self.uncommitted.iter().filter(is_kept).copied())));
+    }
+
+    /// Like [`list_below`](Self::list_below), but decoded.
+    #[must_use]
+    pub fn entries_below(&self, end: Offset) -> Vec<ProducerEntry> {
+        self.list_below(end).to_vec()
     }
 
     /// Like [`entries_below`](Self::entries_below), for the message that resets a replica. If they

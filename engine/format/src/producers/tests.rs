@@ -3,7 +3,9 @@
 use proptest::prelude::{any, prop, prop_assert_eq, proptest};
 
 use super::*;
+use crate::row::{EncodedRow, RowTail, encode_row};
 use crate::transaction::{Decision, Role};
+use crate::{Checkpoint, row_patch};
 
 const MINUTE_US: u64 = 60_000_000;
 
@@ -265,6 +267,73 @@ fn log_of(sent_by: Vec<(u64, bool)>) -> Vec<ProducerEntry> {
         entry(next, offset as u64)
     };
     sent_by.into_iter().enumerate().map(next).collect()
+}
+
+/// Returns the entries of a checkpoint without the help of any block.
+fn listed_slowly(table: &Producers, end: Offset) -> Vec<ProducerEntry> {
+    let all = table.committed.starting_at(Offset::ZERO).chain(&table.uncommitted);
+    let mut entries = Vec::from_iter(all.filter(|entry| entry.base_offset < end).copied());
+    let mut counts = BTreeMap::new();
+    entries.reverse();
+    entries.retain(|entry| {
+        *counts.entry(entry.producer.id).and_modify(|count| *count += 1).or_insert(1)
+            <= BATCHES_KEPT
+    });
+    entries.reverse();
+    if let Some(below) = table.forgotten_below() {
+        let index = entries.partition_point(|entry| entry.base_offset <= below);
+        entries.insert(index, forgotten_entry(below));
+    }
+    entries
+}
+
+fn row_with(producers: ProducerList, sequence: u64) -> (Checkpoint, EncodedRow) {
+    let checkpoint = Checkpoint { producers, ..crate::checkpoint::tests::checkpoint(sequence) };
+    let row = encode_row(&checkpoint, RowTail::default());
+    (checkpoint, row)
+}
+
+#[test]
+fn rows_of_a_large_table_follow_its_changes() {
+    for seed in 0..20 {
+        let mut random = fastrand::Rng::with_seed(seed);
+        let mut table = empty(random.usize(1_000..4_000));
+        let mut before = row_with(ProducerList::default(), 0).1;
+        let mut end = 0;
+        for sequence in 1..30 {
+            let known = random.u64(1..end + 2);
+            for _ in 0..[3, 30, 1_500][random.usize(..3)] {
+                let id = [known, random.u64(1..end + 2), end + 1, end + 1][random.usize(..4)];
+                table.note(entry(sent(id, 0, end), end));
+                end += 1;
+            }
+            table.settle(Offset(end - random.u64(1..=end.min(20))));
+            table.forget_idle(WallTime(15 * MINUTE_US + random.u64(..end)), None);
+            let committed = table.next_to_settle(Offset(end)).map_or(end, |it| it.base_offset.0);
+            let durable = Offset(random.u64(committed..=end));
+
+            let (checkpoint, row) = row_with(table.list_below(durable), sequence);
+
+            assert!(checkpoint.producers.to_vec() == listed_slowly(&table, durable), "seed {seed}");
+            assert!(Checkpoint::decode(&row.whole()) == Ok(checkpoint), "seed {seed}");
+            let patched = row_patch::apply(&before.whole(), &row.patch_from(&before));
+            assert!(patched.as_deref() == Ok(&row.whole()), "seed {seed}");
+            before = row;
+        }
+    }
+}
+
+#[test]
+fn checkpoint_encodes_only_the_blocks_that_have_changed() {
+    let mut table = crowd([7; BATCHES_KEPT].into_iter().chain(100..50_000), PRODUCERS_MAX);
+    let (old, old_row) = row_with(table.list_below(Offset(60_000)), 1);
+
+    table.note_committed(entry(sent(7, 0, 5), 60_000));
+    let (new, new_row) = row_with(table.list_below(Offset(60_001)), 2);
+
+    let is_new = |block: &&[u8]| !old.producers.blocks().any(|old| std::ptr::eq(old, *block));
+    assert_eq!(new.producers.blocks().filter(is_new).count(), 2);
+    assert!(new_row.patch_from(&old_row).len() < 400);
 }
 
 proptest! {

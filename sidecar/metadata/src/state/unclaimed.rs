@@ -147,7 +147,9 @@ impl Unclaimed {
     /// Refuses to delete a stream without its unclaimed groups, which the next stream of that name
     /// could adopt. If a node has such a stream already, the groups may be its own.
     pub(super) fn check_deletion(&self, view: &View, stream: &Stream) -> Result<(), Refusal> {
-        if !self.hides_groups_of(view, &stream.name) || self.holder_of_namesake(view, stream).is_some() {
+        if !self.hides_groups_of(view, &stream.name)
+            || self.holder_of_namesake(view, stream).is_some()
+        {
             return Ok(());
         }
         self.check_free(view, &format!("{}{GROUPS_SUFFIX}", stream.name))

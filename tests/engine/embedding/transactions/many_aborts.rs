@@ -50,7 +50,7 @@ fn row_bytes(world: &impl World) -> usize {
         while let Ok((commit, bytes)) = Commit::decode(&file, at) {
             for entry in commit.entries {
                 match entry {
-                    TableEntry::Row(_, new) => row = new.to_vec(),
+                    TableEntry::Row(_, new) => row = new.into_owned(),
                     TableEntry::Patch(_, it) => row = row_patch::apply(&row, it).expect("it fits"),
                     _ => {}
                 }

@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{Epoch, Offset};
+use palisade_engine_format::producers::ProducerList;
 use palisade_engine_format::{Checkpoint, Descriptor, SuspectFlags};
 use palisade_engine_io::disk::{Disk, DiskError};
 
@@ -84,7 +85,7 @@ fn first_checkpoint(spec: &PartitionSpec, sequence: u64) -> Checkpoint {
         descriptor: None,
         loss_generation: 0,
         epochs: Vec::new(),
-        producers: Vec::new(),
+        producers: ProducerList::default(),
         closed: Vec::new(),
         quarantined: Vec::new(),
         active: None,

@@ -48,7 +48,8 @@ pub(crate) async fn recover(
 ) -> Result<Recovered, OpenLogError> {
     let mut recovery = Recovery::default();
     let producers_max = store.env.limits.producers_max;
-    let producers = RefCell::new(Producers::from_entries(&checkpoint.producers, producers_max));
+    let producers =
+        RefCell::new(Producers::from_entries(&checkpoint.producers.to_vec(), producers_max));
     let mut scanned = scan_and_read_journal(store, directory, &checkpoint, &producers).await?;
     for (index, segment) in scanned.iter().enumerate() {
         note(&mut recovery, directory, segment);
@@ -106,7 +107,7 @@ pub(crate) async fn recover(
     checkpoint.next_offset = end;
     // If a file was truncated externally, the log ends below some of the checkpoint's producer
     // entries.
-    checkpoint.producers = producers.into_inner().entries_below(end);
+    checkpoint.producers = producers.into_inner().list_below(end);
     reset_if_unmatchable(&mut checkpoint);
     let is_checkpointed = checkpoint_recovered(writer, &mut checkpoint, &spare).await;
     if !is_checkpointed.map_err(|error| failed(directory, error))? {

@@ -46,7 +46,7 @@ impl Seen {
             self.epochs.push(EpochStart { epoch, start: header.stamp.base_offset });
         }
         if header.stamp.producer.id != 0 {
-            let known = || Producers::from_entries(&row.producers, producers_max);
+            let known = || Producers::from_entries(&row.producers.to_vec(), producers_max);
             self.producers.get_or_insert_with(known).note_settled(header);
         }
     }
@@ -215,8 +215,8 @@ impl RecoveredLog<'_> {
         }
         row.epochs = epochs_up_to(end, &row.epochs, &seen.epochs, is_standalone);
         if seen.producers.is_some() || end < row.next_offset {
-            let known = || Producers::from_entries(&row.producers, producers_max);
-            row.producers = seen.producers.unwrap_or_else(known).entries_below(end);
+            let known = || Producers::from_entries(&row.producers.to_vec(), producers_max);
+            row.producers = seen.producers.unwrap_or_else(known).list_below(end);
         }
         (row.clean, row.journal, row.boot, row.next) = (true, None, None, None);
         (row.log_start, row.committed) = (row.log_start.min(end), row.committed.min(end));

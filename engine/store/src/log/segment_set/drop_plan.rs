@@ -89,13 +89,13 @@ impl DropPlan {
                 checkpoint.log_start = to.end;
                 checkpoint.next_offset = to.end;
                 checkpoint.committed = to.end;
-                checkpoint.producers.clone_from(producers);
+                checkpoint.producers = producers.as_slice().into();
             }
             DropPlan::Trim(to) => checkpoint.log_start = checkpoint.log_start.max(*to),
             DropPlan::Truncate { to, producers, .. } => {
                 checkpoint.next_offset = *to;
                 checkpoint.committed = checkpoint.committed.min(*to);
-                checkpoint.producers.clone_from(producers);
+                checkpoint.producers = producers.as_slice().into();
             }
         }
         checkpoint

@@ -12,6 +12,7 @@ use palisade_engine_format::id::{
     Epoch, NodeId, Offset, PartitionId, PartitionIndex, PartitionName, Position, SegmentId,
     StorageId, StreamId,
 };
+use palisade_engine_format::producers::ProducerList;
 use palisade_engine_format::rules::{Rules, StorageRule};
 use palisade_engine_format::{
     BatchStamp, Checkpoint, DirectoryMode, IDENTITY, Identity, PackedSegment, RecordBatch,
@@ -99,7 +100,7 @@ fn row_with(segment: &PackedSegment) -> TableChange {
         descriptor: None,
         loss_generation: 0,
         epochs: Vec::new(),
-        producers: Vec::new(),
+        producers: ProducerList::default(),
         closed: vec![segment.as_closed()],
         quarantined: Vec::new(),
         active: None,

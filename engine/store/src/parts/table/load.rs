@@ -243,13 +243,13 @@ fn decode_rows(
 /// A row as it was last written whole, and its changes since.
 #[derive(Default)]
 struct PatchedRow<'a> {
-    whole: &'a [u8],
+    whole: Cow<'a, [u8]>,
     patches: Vec<&'a [u8]>,
 }
 
 impl PatchedRow<'_> {
     fn bytes(&self) -> Result<Cow<'_, [u8]>, FormatError> {
-        let whole = Cow::Borrowed(self.whole);
+        let whole = Cow::Borrowed(&*self.whole);
         self.patches.iter().try_fold(whole, |row, patch| Ok(row_patch::apply(&row, patch)?.into()))
     }
 }

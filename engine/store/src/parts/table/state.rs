@@ -6,9 +6,9 @@ use std::rc::Rc;
 
 use palisade_engine_format::id::{Offset, PartitionId, SegmentId, StreamId};
 use palisade_engine_format::pack::{PackEntry, PackId, Run};
-use palisade_engine_format::row::{RowTail, encode_row, tail_of_row};
+use palisade_engine_format::row::{EncodedRow, RowTail, encode_row, tail_of_row};
 use palisade_engine_format::table::{ENTRY_BYTES_MAX, TableEntry};
-use palisade_engine_format::{Checkpoint, WallTime, row_patch};
+use palisade_engine_format::{Checkpoint, WallTime};
 
 use super::garbage_scope::{GarbageScope, OPEN_TIME};
 use crate::parts::files::layout::ShardDirectory;
@@ -27,7 +27,7 @@ const WHOLE_ROW_EVERY: u64 = 64;
 /// One partition's checkpoint, compaction state and timestamp index.
 #[derive(Debug)]
 pub(crate) struct Row {
-    encoded: Box<[u8]>,
+    encoded: EncodedRow,
     may_patch: bool,
     /// In the order of the log.
     packed: Box<[PackedRange]>,
@@ -58,9 +58,9 @@ impl Row {
         let active = checkpoint.active.filter(|active| active.is_packed());
         let active = active.map(|it| range(it.segment, it.base_offset, OPEN_END, OPEN_TIME));
         let encoded = encode_row(checkpoint, tail);
-        let may_patch = encoded.len() >= PATCHED_BYTES_MIN
+        let may_patch = encoded.bytes() >= PATCHED_BYTES_MIN
             && !checkpoint.sequence.is_multiple_of(WHOLE_ROW_EVERY);
-        Row { encoded: encoded.into(), may_patch, packed: closed.chain(active).collect() }
+        Row { encoded, may_patch, packed: closed.chain(active).collect() }
     }
 
     /// Yields this row's segments that have records which `later` lacks.
@@ -93,7 +93,7 @@ impl TableChange {
         match self {
             TableChange::Row(partition, row) => match patch {
                 Some(patch) => TableEntry::Patch(*partition, patch),
-                None => TableEntry::Row(*partition, &row.encoded),
+                None => TableEntry::Row(*partition, row.encoded.whole()),
             },
             TableChange::Deleted(partition) => TableEntry::Deleted(*partition),
             TableChange::Lost(partition, generation) => TableEntry::Lost(*partition, *generation),
@@ -166,15 +166,15 @@ impl TableState {
                 self.deleted.remove(&partition);
                 self.lost.remove(&partition);
                 self.note_shortened(&partition, &row.packed);
-                self.row_bytes += row.encoded.len();
+                self.row_bytes += row.encoded.bytes();
                 self.row_bytes -=
-                    self.rows.insert(partition, row).map_or(0, |old| old.encoded.len());
+                    self.rows.insert(partition, row).map_or(0, |old| old.encoded.bytes());
             }
             TableChange::Deleted(partition) => {
                 self.deleted.insert(partition);
                 self.lost.remove(&partition);
                 self.note_shortened(&partition, &[]);
-                self.row_bytes -= self.rows.remove(&partition).map_or(0, |old| old.encoded.len());
+                self.row_bytes -= self.rows.remove(&partition).map_or(0, |old| old.encoded.bytes());
             }
             TableChange::Lost(partition, generation) => _ = self.lost.insert(partition, generation),
             TableChange::Pack(entry) => self.packs.insert(Pack::new(&self.directory, entry)),
@@ -195,8 +195,8 @@ impl TableState {
             // After an earlier change in the same commit, the previous row is not the one here.
             let is_first = changed.insert(*partition);
             let new = &row.filter(|row| is_first && row.may_patch)?.encoded;
-            let patch = row_patch::diff(&self.rows.get(partition)?.encoded, new);
-            (patch.len() < new.len() / 2).then_some(patch)
+            let patch = new.patch_from(&self.rows.get(partition)?.encoded);
+            (patch.len() < new.bytes() / 2).then_some(patch)
         };
         changes.iter().map(patch_of).collect()
     }
@@ -210,13 +210,13 @@ impl TableState {
     }
 
     pub(crate) fn checkpoint(&self, partition: &PartitionId) -> Option<Checkpoint> {
-        let decoded = Checkpoint::decode(&self.rows.get(partition)?.encoded);
+        let decoded = Checkpoint::decode(&self.rows.get(partition)?.encoded.whole());
         Some(decoded.expect("this process encoded the row"))
     }
 
     pub(crate) fn row_tail(&self, partition: &PartitionId) -> RowTail {
         let Some(row) = self.rows.get(partition) else { return RowTail::default() };
-        tail_of_row(&row.encoded).expect("this process encoded the row")
+        tail_of_row(&row.encoded.whole()).expect("this process encoded the row")
     }
 
     pub(crate) fn row_count(&self) -> usize {
@@ -295,7 +295,7 @@ impl TableState {
         use std::ops::Bound::{Excluded, Unbounded};
         let rows = self.rows.range((after.map_or(Unbounded, Excluded), Unbounded)).take(rows_max);
         let mut entries: Vec<_> =
-            rows.map(|(id, row)| TableEntry::Row(*id, &row.encoded)).collect();
+            rows.map(|(id, row)| TableEntry::Row(*id, row.encoded.whole())).collect();
         if let Some(&TableEntry::Row(last, _)) = entries.get(rows_max - 1) {
             return (entries, Some(last));
         }
