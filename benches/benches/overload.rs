@@ -124,7 +124,8 @@ impl Shard {
                 }
                 for _ in 0..OFFERED_AT_ONCE {
                     drop(
-                        self.next_partition().append(self.batch.clone(), AppendOptions::default()),
+                        self.next_partition()
+                            .try_append(self.batch.clone(), AppendOptions::default()),
                     );
                 }
                 offered += f64::from(OFFERED_AT_ONCE);

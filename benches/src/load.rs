@@ -248,7 +248,7 @@ pub struct AppendWork {
 ///
 /// # Panics
 ///
-/// If an append fails with an error other than [`AppendError::Busy`], which is retried.
+/// If an append fails.
 pub async fn append_many(partition: Partition, batch: RecordBatch, work: AppendWork) -> Duration {
     append_many_as(partition, batch, work, AppendOptions::default()).await
 }
@@ -273,16 +273,7 @@ pub async fn append_many_as(
             left -= 1;
         }
         let Some(oldest) = in_flight.pop_front() else { break };
-        match oldest.await {
-            Ok(_) => {}
-            Err(AppendError::Busy { retry_after }) => {
-                // Wait even if other appends are in flight. Otherwise, immediate refusals would
-                // spin and starve the shard.
-                left += 1;
-                wait_for(&partition, retry_after).await;
-            }
-            Err(error) => panic!("an append of a bench failed: {error}"),
-        }
+        oldest.await.expect("an append of a bench succeeds");
     }
     clock.elapsed()
 }
@@ -346,13 +337,8 @@ pub async fn append_across(
         }
         begun.set(index + 1);
         let partition = &partitions[index % partitions.len()];
-        loop {
-            match partition.append(batch.clone(), AppendOptions::default()).await {
-                Ok(_) => break,
-                Err(AppendError::Busy { retry_after }) => wait_for(partition, retry_after).await,
-                Err(error) => panic!("an append of a bench failed: {error}"),
-            }
-        }
+        let appended = partition.append(batch.clone(), AppendOptions::default()).await;
+        appended.expect("an append of a bench succeeds");
     };
     let clock = Stopwatch::start();
     join_all((0..work.window).map(|_| caller())).await;

@@ -135,17 +135,17 @@ impl Partition {
     ///
     /// # Errors
     ///
-    /// As for [`crate::Partition::append`], but backpressure makes it wait.
+    /// As for [`crate::Partition::append`].
     pub fn append(
         &self,
         batch: RecordBatch,
         options: AppendOptions,
     ) -> Result<Appended, AppendError> {
-        wait_for_appends(self.0.append_when_room(batch, options))
+        wait_for_appends(async { self.0.append(batch, options).await })
     }
 
     /// Appends to many partitions, and waits for all results. They are those of
-    /// [`crate::Partition::append_many`], so a batch can fail with `Busy`.
+    /// [`crate::Partition::append_many`].
     #[must_use = "each append can fail"]
     pub fn append_many<'a>(
         appends: impl IntoIterator<Item = (&'a Partition, RecordBatch, AppendOptions)>,
@@ -162,13 +162,13 @@ impl Partition {
         Appender(self.0.appender())
     }
 
-    /// Commits every acknowledged record, and returns their end.
+    /// Commits the records of all earlier appends, and returns their end.
     ///
     /// # Errors
     ///
     /// As for [`crate::Partition::sync`].
     pub fn sync(&self) -> Result<Offset, AppendError> {
-        wait(self.0.sync())
+        wait(async { self.0.sync().await })
     }
 
     /// Reads whole batches.
@@ -198,7 +198,7 @@ impl Partition {
     ///
     /// As for [`crate::Partition::trim`].
     pub fn trim(&self, to: Offset) -> Result<Offset, ChangeError> {
-        wait(self.0.trim(to))
+        wait(async { self.0.trim(to).await })
     }
 }
 

@@ -10,8 +10,8 @@
 //! | trim, truncate, roll, alter, close or delete a partition | [`ChangeError`] |
 //! | run a task on a shard | [`SpawnError`] |
 //!
-//! A `Busy` variant is backpressure: nothing was done, and the call can be repeated after
-//! `retry_after`. [`AppendError::Unknown`] means that the batch may or may not be in the log.
+//! After a `Busy` variant, the call can be repeated after `retry_after`.
+//! [`AppendError::Unknown`] means that the batch may or may not be in the log.
 //! [`cluster`](crate::cluster), [`compaction`](crate::compaction) and [`offline`](crate::offline)
 //! have their own errors.
 

@@ -246,7 +246,6 @@ impl<'a> Workload<'a> {
 
     fn expect_refusal(&self, change: &str, error: &ChangeError) {
         let is_expected = match error {
-            ChangeError::Busy { .. } => true,
             ChangeError::Stopped { .. } | ChangeError::DiskFull { .. } => self.expects_faults,
             _ => false,
         };

@@ -77,7 +77,27 @@ impl AppendQueue {
         batch: RecordBatch,
         options: AppendOptions,
     ) {
-        send(&partition.shard, self.request(token, partition, batch, options));
+        let reply = self.reply(token);
+        partition.shard.send(partition.append_request(
+            AppendBatch::CallerOwned(batch),
+            options,
+            reply,
+        ));
+    }
+
+    /// Submits a batch like [`Partition::try_append`], and with the same errors in its result.
+    pub fn try_append(
+        &mut self,
+        token: u64,
+        partition: &Partition,
+        batch: RecordBatch,
+        options: AppendOptions,
+    ) {
+        let reply = self.reply(token).shedding();
+        let request = partition.append_request(AppendBatch::CallerOwned(batch), options, reply);
+        if let Err(refused) = partition.shard.offer(request) {
+            refused.refuse_appends(&AppendError::Busy { retry_after: MAILBOX_RETRY_AFTER });
+        }
     }
 
     /// Waits for room and submits a batch, like [`Appender::append`].
@@ -128,22 +148,9 @@ impl AppendQueue {
         self.results.poll_count(context, count).map(|()| budget.made_progress())
     }
 
-    fn request(
-        &mut self,
-        token: u64,
-        partition: &Partition,
-        batch: RecordBatch,
-        options: AppendOptions,
-    ) -> Request {
+    fn reply(&mut self, token: u64) -> AppendReply {
         self.len += 1;
-        let reply = AppendReply::shared(&self.results, token);
-        partition.append_request(AppendBatch::CallerOwned(batch), options, reply)
-    }
-}
-
-fn send(shard: &ShardHandle, request: Request) {
-    if let Err(refused) = shard.offer(request) {
-        refused.refuse_appends(&AppendError::Busy { retry_after: MAILBOX_RETRY_AFTER });
+        AppendReply::shared(&self.results, token)
     }
 }
 
@@ -168,10 +175,11 @@ impl AppendMany {
                 by_shard.push((&partition.shard, Vec::with_capacity(share)));
                 by_shard.len() - 1
             });
-            by_shard[index].1.push(queue.request(token, partition, batch, options));
+            let batch = AppendBatch::CallerOwned(batch);
+            by_shard[index].1.push(partition.append_request(batch, options, queue.reply(token)));
         }
         for (shard, appends) in by_shard {
-            send(shard, Request::Appends(appends));
+            shard.send(Request::Appends(appends));
         }
         AppendMany(queue)
     }

@@ -1,5 +1,4 @@
-//! The ordered appender: pipelines the batches of one writer, and waits instead of failing when the
-//! shard is at a limit.
+//! The ordered appender: pipelines the batches of one writer within a window.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -13,7 +12,6 @@ use super::append_future::Append;
 use super::partition::Partition;
 use super::shards::ShardHandle;
 use crate::partition::{AppendError, AppendReply, AppendWindow};
-use crate::shard::Request;
 
 /// Enough to keep a device busy. With more, the batches leave the CPU cache before they are
 /// written.
@@ -28,9 +26,9 @@ const COST_BYTES_MAX: usize = 1 << 20;
 /// Appends batches to one partition in order, with many in flight. Create one with
 /// [`Partition::appender`].
 ///
-/// An appender never fails with [`Busy`](AppendError::Busy): it waits for room. After one batch has
-/// failed, it appends no later one, so the log has no hole. Create a new appender to continue.
-/// Other writers may append to the partition at the same time.
+/// An appender limits the batches in flight, and so their memory. After one batch has failed, it
+/// appends no later one, so the log has no hole. Create a new appender to continue. Other writers
+/// may append to the partition at the same time.
 ///
 /// A producer's batch that is [already appended](AppendError::AlreadyAppended) is no failure, so a
 /// program can send its input again from the start. Only that batch's acknowledgement tells.
@@ -127,7 +125,7 @@ impl Appender {
         &mut self,
         batch: RecordBatch,
         options: AppendOptions,
-        pair: impl Fn(&ShardHandle) -> (AppendReply, T),
+        pair: impl FnOnce(&ShardHandle) -> (AppendReply, T),
     ) -> Result<T, AppendError> {
         if batch.is_empty() {
             return Err(AppendError::EmptyBatch);
@@ -136,23 +134,11 @@ impl Appender {
         let cost_bytes = u32::try_from(cost_bytes).expect("it was clamped");
         self.wait_for_at_most(self.window_bytes.saturating_sub(u64::from(cost_bytes))).await?;
         let shard = &self.partition.shard;
-        let mut batch = AppendBatch::CallerOwned(batch);
-        loop {
-            let (reply, answer) = pair(shard);
-            let reply = reply.in_window(self.window.clone(), self.submitted_bytes, cost_bytes);
-            match shard.offer(self.partition.append_request(batch, options, reply)) {
-                Ok(()) => {
-                    self.submitted_bytes += u64::from(cost_bytes);
-                    return Ok(answer);
-                }
-                Err(Request::Append { batch: returned, reply, .. }) => {
-                    reply.withdraw();
-                    batch = returned;
-                }
-                Err(other) => unreachable!("the mailbox returned another request: {other:?}"),
-            }
-            shard.mailbox.room().await;
-        }
+        let (reply, answer) = pair(shard);
+        let reply = reply.in_window(self.window.clone(), self.submitted_bytes, cost_bytes);
+        self.submitted_bytes += u64::from(cost_bytes);
+        shard.send(self.partition.append_request(AppendBatch::CallerOwned(batch), options, reply));
+        Ok(answer)
     }
 
     /// Like [`append`](Self::append), for a caller that needs no single acknowledgements.

@@ -47,7 +47,7 @@ pub(super) struct FeedHandle {
     engine: Arc<OpenEngine>,
     truncations: ShardTruncationWatch,
     commands: mpsc::UnboundedSender<Command>,
-    /// The request that starts the feed, until the shard's mailbox has taken it.
+    /// The request that starts the feed, which goes with its first changes.
     unsent: Option<Request>,
     entries: Vec<Option<Entry>>,
     free_keys: Vec<usize>,
@@ -133,21 +133,14 @@ impl FeedHandle {
         self.changes.push((CursorId { key, generation: self.generations }, start));
     }
 
-    /// Sends the changes, and starts the feed if necessary and possible.
-    fn send_changes(&mut self, is_last: bool) {
+    /// Sends the changes, and starts the feed if necessary.
+    pub(super) fn send_changes(&mut self, is_last: bool) {
         if !self.changes.is_empty() {
             let changes = std::mem::take(&mut self.changes);
             self.send(Command::Change { changes, is_last });
         }
-        self.unsent = self.unsent.take().and_then(|request| self.shard.offer(request).err());
-    }
-
-    /// Ensures that the feed runs and has all changes. The future may be dropped.
-    pub(super) async fn flush(&mut self) {
-        self.send_changes(true);
-        while self.unsent.is_some() {
-            self.shard.mailbox.room().await;
-            self.send_changes(true);
+        if let Some(request) = self.unsent.take() {
+            self.shard.send(request);
         }
     }
 

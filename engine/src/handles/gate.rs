@@ -218,7 +218,7 @@ impl Gate {
         }
         let (reply, answer) = oneshot::channel();
         let request = Request::RemoveReplica { request: Box::new(request), reply };
-        match self.engine.shard_of(&id).send(request) {
+        match self.engine.shard_of(&id).try_send(request) {
             Sent::Taken => {
                 let removed = answer.await.unwrap_or(Err(PromiseError::Closed))?;
                 self.engine.register_if_new(removed);
@@ -276,7 +276,7 @@ impl Gate {
         let located = self.engine.locate(&id).filter(|_| !self.engine.gate.is_deleted(id.stream));
         let (record, shard) = located.ok_or(SelfElectError::UnknownPartition { id })?;
         let (reply, answer) = oneshot::channel();
-        match shard.send(Request::SelfElect { slot: record.slot, reply }) {
+        match shard.try_send(Request::SelfElect { slot: record.slot, reply }) {
             Sent::Taken => answer.await.unwrap_or(Err(SelfElectError::Closed)),
             Sent::Full => Err(SelfElectError::Busy { retry_after: MAILBOX_RETRY_AFTER }),
         }
@@ -303,7 +303,7 @@ impl Gate {
         let (record, shard) = located.ok_or(GrantError::UnknownPartition { id })?;
         let (reply, answer) = oneshot::channel();
         let request = Request::Grant { slot: record.slot, grant: Box::new(grant), reply };
-        match shard.send(request) {
+        match shard.try_send(request) {
             Sent::Taken => answer.await.unwrap_or(Err(GrantError::Closed)),
             Sent::Full => Err(GrantError::Busy { retry_after: MAILBOX_RETRY_AFTER }),
         }
@@ -328,13 +328,13 @@ impl Gate {
                 let (reply, ended) = oneshot::channel();
                 let main = |runtime| async { drop(reply.send(handover.run(runtime).await)) };
                 let task = self.engine.environment.runtime_task(main);
-                shard.send_when_room(Request::Spawn(task)).await;
+                shard.send(Request::Spawn(task));
                 ended.await.or(Err(GrantError::Closed))?
             }
             _ => None,
         };
         let (reply, answer) = oneshot::channel();
-        match shard.send(Request::Revoke { slot: record.slot, epoch, reply }) {
+        match shard.try_send(Request::Revoke { slot: record.slot, epoch, reply }) {
             Sent::Taken => answer.await.unwrap_or(Err(GrantError::Closed)),
             Sent::Full => Err(GrantError::Busy { retry_after: MAILBOX_RETRY_AFTER }),
         }
@@ -404,7 +404,7 @@ impl Gate {
         let id = partition;
         let (record, shard) = self.engine.locate(&id).ok_or(GrantError::UnknownPartition { id })?;
         let (reply, answer) = oneshot::channel();
-        match shard.send(Request::Learners { slot: record.slot, epoch, learners, reply }) {
+        match shard.try_send(Request::Learners { slot: record.slot, epoch, learners, reply }) {
             Sent::Taken => answer.await.unwrap_or(Err(GrantError::Closed)),
             Sent::Full => Err(GrantError::Busy { retry_after: MAILBOX_RETRY_AFTER }),
         }

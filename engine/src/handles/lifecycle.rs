@@ -8,9 +8,8 @@ use palisade_engine_store::{ChangeError, PartitionSettings, PartitionSpec};
 use tokio::sync::oneshot;
 
 use super::catalog::{Catalog, Entry};
-use super::partition::MAILBOX_RETRY_AFTER;
 use super::{Engine, Partition};
-use crate::shard::{CreateError, OnOpened, PartitionRecord, Request, Sent};
+use crate::shard::{CreateError, OnOpened, PartitionRecord, Request};
 
 type Opened = Result<Arc<PartitionRecord>, CreateError>;
 
@@ -138,27 +137,25 @@ impl Engine {
     /// # Errors
     ///
     /// After a [`ChangeError`] the partition may be closed, but its files are still there.
-    pub async fn delete_partition(&self, id: PartitionId) -> Result<(), ChangeError> {
+    pub fn delete_partition(
+        &self,
+        id: PartitionId,
+    ) -> impl Future<Output = Result<(), ChangeError>> + use<> {
         let engine = Arc::downgrade(&self.shared.engine);
         let forget = Box::new(move || {
             engine.upgrade().is_some_and(|engine| engine.catalog_mut(|it| it.remove(&id)))
         });
         let (reply, answer) = oneshot::channel();
-        match self.shared.shard_of(&id).send(Request::Delete { id, forget, reply }) {
-            Sent::Taken => answer.await.unwrap_or(Err(ChangeError::Closed)),
-            Sent::Full => Err(ChangeError::Busy { retry_after: MAILBOX_RETRY_AFTER }),
-        }
+        self.shared.shard_of(&id).send(Request::Delete { id, forget, reply });
+        async { answer.await.unwrap_or(Err(ChangeError::Closed)) }
     }
 
     async fn create_reserved(&self, spec: PartitionSpec) -> Result<Partition, CreateError> {
         let id = spec.id;
         let (done, answer) =
             self.when_opened(move |catalog, created| catalog.end_creation(&id, created));
-        let sent = self.shared.shard_of(&id).send(Request::Create { spec: Box::new(spec), done });
-        if matches!(sent, Sent::Full) {
-            self.shared.catalog_mut(|catalog| catalog.end_creation(&id, None));
-        }
-        self.handle_of(sent, answer).await
+        self.shared.shard_of(&id).send(Request::Create { spec: Box::new(spec), done });
+        self.handle_of(answer).await
     }
 
     async fn reopen_if_ended(
@@ -170,8 +167,8 @@ impl Engine {
         }
         let (done, answer) = self
             .when_opened(|catalog, opened| opened.into_iter().for_each(|it| catalog.insert(it)));
-        let sent = self.shared.shard_of(&record.id).send(Request::Reopen { id: record.id, done });
-        self.handle_of(sent, answer).await
+        self.shared.shard_of(&record.id).send(Request::Reopen { id: record.id, done });
+        self.handle_of(answer).await
     }
 
     /// Creates the callback with which a shard first updates the catalog through `update` and then
@@ -192,14 +189,7 @@ impl Engine {
         (done, answer)
     }
 
-    async fn handle_of(
-        &self,
-        sent: Sent,
-        answer: oneshot::Receiver<Opened>,
-    ) -> Result<Partition, CreateError> {
-        match sent {
-            Sent::Taken => Ok(self.handle(answer.await.unwrap_or(Err(CreateError::Closed))?)),
-            Sent::Full => Err(CreateError::Busy { retry_after: MAILBOX_RETRY_AFTER }),
-        }
+    async fn handle_of(&self, answer: oneshot::Receiver<Opened>) -> Result<Partition, CreateError> {
+        Ok(self.handle(answer.await.unwrap_or(Err(CreateError::Closed))?))
     }
 }

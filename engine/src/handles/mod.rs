@@ -57,11 +57,10 @@ use palisade_engine_protocol::{AppendTerms, Sequences};
 use palisade_engine_store::{CompactionError, OpaqueFormat};
 
 use self::catalog::Catalog;
-use self::partition::MAILBOX_RETRY_AFTER;
 use self::shard_task::EnvironmentType;
 use self::shards::ShardHandle;
 use crate::partition::{GateState, Isolation, ReplicaFault};
-use crate::shard::{PartitionRecord, Request, Sent, ShardCounters, Task};
+use crate::shard::{PartitionRecord, Request, ShardCounters, Task};
 
 pub use crate::shard::{CloseError, CreateError, PartitionOpened};
 pub use append_future::Append;
@@ -193,12 +192,6 @@ pub enum SpawnError {
         shard: ShardIndex,
         /// The number of shards.
         shards: usize,
-    },
-    /// The shard's mailbox is full.
-    #[error("the shard is busy; try again in {retry_after:?}")]
-    Busy {
-        /// How long to wait before the next attempt.
-        retry_after: std::time::Duration,
     },
     /// The engine is closed, or its shard has ended.
     #[error("the engine is closed")]
@@ -448,12 +441,9 @@ impl Engine {
         let shards = self.shared.shards.len();
         let handle =
             self.shared.shards.get(shard.0).ok_or(SpawnError::NoSuchShard { shard, shards })?;
-        match handle.send(Request::Spawn(task)) {
-            // A closed mailbox accepts a task and drops it.
-            Sent::Taken if handle.mailbox.is_ended() => Err(SpawnError::Closed),
-            Sent::Taken => Ok(()),
-            Sent::Full => Err(SpawnError::Busy { retry_after: MAILBOX_RETRY_AFTER }),
-        }
+        handle.send(Request::Spawn(task));
+        // A closed mailbox accepts a task and drops it.
+        if handle.mailbox.is_ended() { Err(SpawnError::Closed) } else { Ok(()) }
     }
 
     fn handle(&self, record: Arc<PartitionRecord>) -> Partition {

@@ -521,7 +521,7 @@ impl Plan {
             streams.retain(|stream| !catalog.has_stream(*stream));
             if !streams.is_empty() {
                 // If the shard has already ended, the next open finds them again.
-                let _ = shard.mailbox.send(Request::ForgetStreams(streams));
+                shard.mailbox.send(Request::ForgetStreams(streams));
             }
         }
     }
@@ -538,7 +538,7 @@ impl Plan {
             let (damaged, whole) = journals.into_iter().partition(|id| kept.contains(id));
             let retire = Request::RemoveOldJournals { damaged, whole, imported };
             // If the shard has already ended, the next open removes these files.
-            let _ = self.shards[0].mailbox.send(retire);
+            self.shards[0].mailbox.send(retire);
         }
     }
 

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::TryFutureExt;
 use palisade_engine_format::id::{Epoch, Offset, PartitionId, PartitionName};
 use palisade_engine_format::transaction::{Decision, TransactionId};
 use palisade_engine_format::{DirectoryMode, RecordBatch, WallTime, Watermarks};
@@ -45,6 +46,10 @@ pub(super) const MAILBOX_RETRY_AFTER: Duration = Duration::from_millis(1);
 ///
 /// Get one from [`Engine::open_partition`](super::Engine::open_partition). A handle is cheap to
 /// clone, can be used from any thread, and keeps the engine open.
+///
+/// The calls on a partition take effect in the order in which they are made, and wait at a limit.
+/// A call that changes the partition is submitted at once, and dropping its future does not cancel
+/// it. A read is submitted when its future is first polled.
 ///
 /// | task | methods |
 /// |---|---|
@@ -182,31 +187,29 @@ impl Partition {
         Appender::new(self.clone())
     }
 
-    /// Commits every record that has been acknowledged, and returns an offset above them all. Use
-    /// it after appends with a lower [`Durability`](crate::Durability).
+    /// Commits the records of all earlier appends that succeed, and returns an offset above them.
+    /// Use it after appends with a lower [`Durability`](crate::Durability).
     ///
     /// # Errors
     ///
     /// Fails like a committed append. The records may then be lost.
-    pub async fn sync(&self) -> Result<Offset, AppendError> {
+    pub fn sync(&self) -> impl Future<Output = Result<Offset, AppendError>> + use<> {
         let (reply, answer) = self.shard.appends.pair();
-        let reply = AppendReply::new(reply);
-        self.shard.send_when_room(Request::Sync { slot: self.slot, reply }).await;
-        Ok(Append::waiting(answer).await?.base_offset)
+        self.shard.send(Request::Sync { slot: self.slot, reply: AppendReply::new(reply) });
+        async { Ok(Append::waiting(answer).await?.base_offset) }
     }
 
     /// Appends one batch atomically. The future resolves once the batch has reached the
     /// [`Durability`](crate::Durability) in `options`.
     ///
-    /// This call submits the batch, before the future is first polled, so offsets follow the order
-    /// of the calls. Dropping the future does not cancel the append. To keep several appends in
-    /// flight, prefer an [`appender`](Self::appender): a retry after `Busy` would reorder them.
+    /// Offsets follow the order of the calls. At a limit of the shard, the batch waits in memory
+    /// for its turn. So wait for the futures, or use an [`appender`](Self::appender), which limits
+    /// the batches in flight.
     ///
     /// # Errors
     ///
     /// The future resolves to an [`AppendError`]:
     ///
-    /// - [`AppendError::Busy`]: backpressure; try again after `retry_after`.
     /// - [`AppendError::Unknown`], [`AppendError::ProducerForgotten`]: the batch may be in the log;
     ///   read to find out.
     /// - [`AppendError::AlreadyAppended`]: an earlier attempt succeeded.
@@ -263,13 +266,28 @@ impl Partition {
         self.append_batch(AppendBatch::CallerOwned(batch), options)
     }
 
+    /// Like [`append`](Self::append), for a server that sheds load. At one of the shard's
+    /// [limits](crate::ShardLimits), the future resolves to [`AppendError::Busy`]. A later call may
+    /// then succeed before this batch is sent again.
+    pub fn try_append(&self, batch: RecordBatch, options: AppendOptions) -> Append {
+        let busy = || Append::refused(AppendError::Busy { retry_after: MAILBOX_RETRY_AFTER });
+        // A flood must not take reply slots, because the shard would contend with it for the pool.
+        if self.shard.is_flooded() {
+            return busy();
+        }
+        let (reply, answer) = self.shard.appends.pair();
+        let reply = AppendReply::new(reply).shedding();
+        let request = self.append_request(AppendBatch::CallerOwned(batch), options, reply);
+        match self.shard.try_send(request) {
+            Sent::Taken => Append::waiting(answer),
+            Sent::Full => busy(),
+        }
+    }
+
     /// Appends to many partitions, with one request to each shard, and wakes the caller once.
     ///
     /// Each batch is appended as by [`append`](Self::append), and succeeds or fails alone: the call
-    /// is not atomic. The batches of one partition are submitted in their order, but one may fail
-    /// with `Busy` and the next succeed. That happens even on an idle shard, if the call exceeds
-    /// its arena or its [limits](crate::ShardLimits) `appends_in_flight_max` or
-    /// `gathered_bytes_max`.
+    /// is not atomic. The batches of one partition keep their order.
     ///
     /// The future waits for the slowest partition. To take each result when it is ready, use an
     /// [`AppendQueue`](crate::AppendQueue).
@@ -342,14 +360,9 @@ impl Partition {
     /// ```
     pub async fn reserve(&self, payload_bytes: usize) -> Result<Reservation, AppendError> {
         let (reply, answer) = self.shard.reservations.pair();
-        let slot = self.slot;
-        match self.shard.send(Request::Reserve { slot, payload_bytes, reply }) {
-            Sent::Taken => {
-                let reserved = answer.await.unwrap_or(Err(AppendError::Closed))?;
-                Ok(Reservation::new(self.clone(), reserved))
-            }
-            Sent::Full => Err(AppendError::Busy { retry_after: MAILBOX_RETRY_AFTER }),
-        }
+        self.shard.send(Request::Reserve { slot: self.slot, payload_bytes, reply });
+        let reserved = answer.await.unwrap_or(Err(AppendError::Closed))?;
+        Ok(Reservation::new(self.clone(), reserved))
     }
 
     /// Submits a batch that is either in the caller's memory or in a reservation.
@@ -357,33 +370,13 @@ impl Partition {
         if batch.is_empty() {
             return Append::refused(AppendError::EmptyBatch);
         }
-        let busy = || Append::refused(AppendError::Busy { retry_after: MAILBOX_RETRY_AFTER });
-        // A flood must not take reply slots, because the shard would contend with it for the pool.
-        if self.shard.is_flooded() {
-            return busy();
-        }
         let (reply, answer) = self.shard.appends.pair();
-        match self.shard.send(self.append_request(batch, options, AppendReply::new(reply))) {
-            Sent::Taken => Append::waiting(answer),
-            Sent::Full => busy(),
-        }
-    }
-
-    /// Like [`append`](Self::append), for a thread that blocks. It waits instead of failing with
-    /// `Busy`.
-    pub(crate) async fn append_when_room(
-        &self,
-        batch: RecordBatch,
-        options: AppendOptions,
-    ) -> Result<Appended, AppendError> {
-        let (reply, answer) = self.shard.appends.pair();
-        let mut reply = AppendReply::new(reply).blocking();
+        let mut reply = AppendReply::new(reply);
         if matches!(self.transaction, Some(TransactionTerms::End { .. })) {
             reply = reply.using_reserve();
         }
-        let request = self.append_request(AppendBatch::CallerOwned(batch), options, reply);
-        self.shard.send_when_room(request).await;
-        Append::waiting(answer).await
+        self.shard.send(self.append_request(batch, options, reply));
+        Append::waiting(answer)
     }
 
     #[inline]
@@ -424,8 +417,7 @@ impl Partition {
     ///
     /// # Errors
     ///
-    /// As for [`ticket`](Self::ticket) and [`append`](Self::append), but backpressure makes it
-    /// wait.
+    /// As for [`ticket`](Self::ticket) and [`append`](Self::append).
     pub async fn end_transaction(
         &self,
         id: TransactionId,
@@ -490,6 +482,17 @@ impl Partition {
         self.finish_read(&mut self.start_read(read, ReadMode::ORDINARY)).await
     }
 
+    /// Like [`read`](Self::read), for a server that sheds load.
+    ///
+    /// # Errors
+    ///
+    /// [`ReadError::Busy`] where `read` would wait: at a limit of the shard, or for a new owner's
+    /// epoch to start. The other errors are those of `read`.
+    pub async fn try_read(&self, read: Read) -> Result<ReadAnswer, ReadError> {
+        let mode = ReadMode { waits_for_room: false, ..ReadMode::ORDINARY };
+        self.finish_read(&mut self.start_read(read, mode)).await
+    }
+
     /// Like [`read`](Self::read), but only while this node owns the partition in `epoch`.
     ///
     /// The check is local, and is repeated before the read returns. An owner that is cut off learns
@@ -513,28 +516,6 @@ impl Partition {
     /// [`ReadError::NotConfirmed`], and those of [`read_fenced`](Self::read_fenced).
     pub async fn read_confirmed(&self, epoch: Epoch, read: Read) -> Result<ReadAnswer, ReadError> {
         self.read_fenced(epoch, Read { freshness: Freshness::Latest, ..read }).await
-    }
-
-    /// Like [`read`](Self::read) or [`read_fenced`](Self::read_fenced), but waits where they would
-    /// return `Busy`.
-    pub(crate) async fn read_when_room(
-        &self,
-        read: Read,
-        fence: Option<Epoch>,
-    ) -> Result<ReadAnswer, ReadError> {
-        let mode = ReadMode { fence, waits_for_room: true, ..ReadMode::ORDINARY };
-        loop {
-            match self.finish_read(&mut self.start_read(read, mode)).await {
-                // The shard itself makes the read wait, so the mailbox was full.
-                Err(ReadError::Busy { .. }) => self.wait_for_mailbox().await,
-                answer => return answer,
-            }
-        }
-    }
-
-    /// Waits until the shard's mailbox may take a request.
-    pub(crate) async fn wait_for_mailbox(&self) {
-        self.shard.mailbox.room().await;
     }
 
     /// Submits a read without waiting for it.
@@ -567,11 +548,12 @@ impl Partition {
 
     fn submit_read(&self, read: Read, mode: ReadMode) -> Option<ReadReceiver> {
         let (reply, answer) = oneshot::channel();
-        let slot = self.slot;
-        match self.shard.send(Request::Read { slot, read, mode, reply }) {
-            Sent::Taken => Some(answer),
-            Sent::Full => None,
+        let request = Request::Read { slot: self.slot, read, mode, reply };
+        if mode.waits_for_room {
+            self.shard.send(request);
+            return Some(answer);
         }
+        self.shard.offer(request).ok().map(|()| answer)
     }
 
     /// Memory-maps the closed segment that contains `offset`, on the calling thread.
@@ -610,7 +592,7 @@ impl Partition {
         query: impl FnOnce(oneshot::Sender<Result<T, ReadError>>) -> Query,
     ) -> Result<T, ReadError> {
         let (reply, answer) = oneshot::channel();
-        self.shard.send_when_room(Request::Query { slot: self.slot, query: query(reply) }).await;
+        self.shard.send(Request::Query { slot: self.slot, query: query(reply) });
         answer.await.unwrap_or(Err(ReadError::Closed))
     }
 
@@ -768,8 +750,8 @@ impl Partition {
     /// # Ok(())
     /// # }
     /// ```
-    pub async fn trim(&self, to: Offset) -> Result<Offset, ChangeError> {
-        self.change(Change::Trim(to)).await
+    pub fn trim(&self, to: Offset) -> impl Future<Output = Result<Offset, ChangeError>> + use<> {
+        self.change(Change::Trim(to))
     }
 
     /// Durably replaces the partition's segment sizes and retention limits.
@@ -803,8 +785,11 @@ impl Partition {
     /// # Ok(())
     /// # }
     /// ```
-    pub async fn alter(&self, settings: PartitionSettings) -> Result<(), ChangeError> {
-        self.change(Change::Alter(settings)).await.map(|_log_end| ())
+    pub fn alter(
+        &self,
+        settings: PartitionSettings,
+    ) -> impl Future<Output = Result<(), ChangeError>> + use<> {
+        self.change(Change::Alter(settings)).map_ok(|_log_end| ())
     }
 
     /// Returns the partition's segment sizes and retention limits.
@@ -822,8 +807,8 @@ impl Partition {
     /// # Errors
     ///
     /// As for [`alter`](Self::alter).
-    pub async fn set(&self, setting: Setting) -> Result<(), ChangeError> {
-        self.change(Change::Set(setting)).await.map(|_log_end| ())
+    pub fn set(&self, setting: Setting) -> impl Future<Output = Result<(), ChangeError>> + use<> {
+        self.change(Change::Set(setting)).map_ok(|_log_end| ())
     }
 
     /// Durably makes a log without records continue at `start`, for example to copy another log
@@ -834,8 +819,8 @@ impl Partition {
     /// - [`ChangeError::NotEmpty`]: trim the log to its end first.
     /// - [`ChangeError::OutOfRange`]: `start` is below the log end. Offsets are never reused.
     /// - [`ChangeError::StandaloneOnly`]: the engine runs under a coordinator.
-    pub async fn start_at(&self, start: Offset) -> Result<(), ChangeError> {
-        self.change(Change::StartAt(start)).await.map(|_log_end| ())
+    pub fn start_at(&self, start: Offset) -> impl Future<Output = Result<(), ChangeError>> + use<> {
+        self.change(Change::StartAt(start)).map_ok(|_log_end| ())
     }
 
     /// Durably deletes the records from `to` onwards, and returns the new log end.
@@ -867,8 +852,11 @@ impl Partition {
     /// # Ok(())
     /// # }
     /// ```
-    pub async fn truncate(&self, to: Offset) -> Result<Offset, ChangeError> {
-        self.change(Change::Truncate(to)).await
+    pub fn truncate(
+        &self,
+        to: Offset,
+    ) -> impl Future<Output = Result<Offset, ChangeError>> + use<> {
+        self.change(Change::Truncate(to))
     }
 
     /// Closes the active segment, so that the next append starts a new one. Returns the log end.
@@ -876,8 +864,8 @@ impl Partition {
     /// # Errors
     ///
     /// Returns a [`ChangeError`] if the segment could not be closed.
-    pub async fn roll(&self) -> Result<Offset, ChangeError> {
-        self.change(Change::Roll).await
+    pub fn roll(&self) -> impl Future<Output = Result<Offset, ChangeError>> + use<> {
+        self.change(Change::Roll)
     }
 
     /// Deletes expired segments now instead of at the next periodic check, and returns the log
@@ -886,8 +874,8 @@ impl Partition {
     /// # Errors
     ///
     /// Returns a [`ChangeError`] if the log could not be trimmed.
-    pub async fn apply_retention(&self) -> Result<Offset, ChangeError> {
-        self.change(Change::ApplyRetention).await
+    pub fn apply_retention(&self) -> impl Future<Output = Result<Offset, ChangeError>> + use<> {
+        self.change(Change::ApplyRetention)
     }
 
     /// Rolls the active segment, and [compacts](crate::compaction) the committed records that have
@@ -897,10 +885,10 @@ impl Partition {
     /// # Errors
     ///
     /// See [`CompactionError`].
-    pub async fn compact(&self) -> Result<Offset, CompactionError> {
+    pub fn compact(&self) -> impl Future<Output = Result<Offset, CompactionError>> + use<> {
         let (reply, answer) = oneshot::channel();
-        self.shard.send_when_room(Request::Compact { slot: self.slot, reply }).await;
-        answer.await.unwrap_or(Err(ChangeError::Closed.into()))
+        self.shard.send(Request::Compact { slot: self.slot, reply });
+        async { answer.await.unwrap_or(Err(ChangeError::Closed.into())) }
     }
 
     /// Returns the compaction settings, and how far this replica has compacted its log.
@@ -925,8 +913,8 @@ impl Partition {
     ///
     /// [`ChangeError::Stopped`] means that the device failed. The partition is closed, and its next
     /// open runs a recovery scan.
-    pub async fn close_partition(&self) -> Result<Offset, ChangeError> {
-        self.change(Change::Close).await
+    pub fn close_partition(&self) -> impl Future<Output = Result<Offset, ChangeError>> + use<> {
+        self.change(Change::Close)
     }
 
     /// Returns whether a queue, groups or keyed state is open on this partition.
@@ -971,20 +959,17 @@ impl Partition {
     }
 
     /// Runs a task on the partition's shard. A shard that has ended drops it.
-    pub(crate) async fn spawn<F: Future<Output = ()> + 'static>(
+    pub(crate) fn spawn<F: Future<Output = ()> + 'static>(
         &self,
         main: impl FnOnce(Rc<dyn Runtime>) -> F + Send + 'static,
     ) {
-        self.shard.send_when_room(Request::Spawn(self.engine.environment.runtime_task(main))).await;
+        self.shard.send(Request::Spawn(self.engine.environment.runtime_task(main)));
     }
 
-    async fn change(&self, change: Change) -> Result<Offset, ChangeError> {
+    fn change(&self, change: Change) -> impl Future<Output = Result<Offset, ChangeError>> + use<> {
         let (reply, answer) = oneshot::channel();
-        let slot = self.slot;
-        match self.shard.send(Request::Change { slot, change, reply }) {
-            Sent::Taken => answer.await.unwrap_or(Err(ChangeError::Closed)),
-            Sent::Full => Err(ChangeError::Busy { retry_after: MAILBOX_RETRY_AFTER }),
-        }
+        self.shard.send(Request::Change { slot: self.slot, change, reply });
+        async { answer.await.unwrap_or(Err(ChangeError::Closed)) }
     }
 }
 

@@ -59,7 +59,7 @@ impl EngineShared {
                 .filter(|(_, request)| !self.gate.is_deleted(request.partition.stream))
                 .unzip();
             let (reply, answer) = oneshot::channel();
-            match self.shards[shard].send(Request::Promise { requests, reply }) {
+            match self.shards[shard].try_send(Request::Promise { requests, reply }) {
                 Sent::Taken => waiting.push((indexes, answer)),
                 Sent::Full => {
                     let busy = PromiseError::Busy { retry_after: MAILBOX_RETRY_AFTER };
@@ -82,7 +82,7 @@ impl EngineShared {
         let mut waiting = Vec::new();
         for (shard, ShardRequests { indexes, items: partitions }) in by_shard {
             let (reply, answer) = oneshot::channel();
-            if let Sent::Taken = self.shards[shard].send(Request::Terms { partitions, reply }) {
+            if let Sent::Taken = self.shards[shard].try_send(Request::Terms { partitions, reply }) {
                 waiting.push((indexes, answer));
             }
         }

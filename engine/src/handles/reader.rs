@@ -18,8 +18,6 @@ const READ_BYTES: usize = 1 << 20;
 /// The size of the first read of a search, which often needs only one batch.
 const PROBE_BYTES: usize = 4 << 10;
 
-const MODE: ReadMode = ReadMode { waits_for_room: true, ..ReadMode::ORDINARY };
-
 /// Whether the reader maps closed segments, and the current map.
 #[derive(Debug)]
 enum Maps {
@@ -45,8 +43,7 @@ enum Progress {
 ///
 /// A reader returns each batch once, and never returns a batch that a completed truncation has
 /// deleted. While more records are known to exist, it prefetches the next read as the caller
-/// consumes the current one. When the shard is at a limit, it waits and never returns
-/// [`ReadError::Busy`].
+/// consumes the current one.
 ///
 /// # Examples
 ///
@@ -252,7 +249,8 @@ impl Reader {
                     if self.read_bytes < READ_BYTES {
                         self.read_bytes *= 4;
                     } else if has_more && !answer.batches.is_empty() && !self.has_map() {
-                        self.pending = Some(self.partition.start_read(self.next_read(), MODE));
+                        self.pending =
+                            Some(self.partition.start_read(self.next_read(), ReadMode::ORDINARY));
                     }
                     self.ready.extend(answer.batches);
                 }
@@ -308,7 +306,7 @@ impl Reader {
                 return Ok(answer);
             }
         }
-        self.partition.read_when_room(self.next_read(), None).await
+        self.partition.read(self.next_read()).await
     }
 
     /// Reads from a map of the current segment. Returns `None` if mapping is off or the segment

@@ -145,7 +145,7 @@ impl ReplicaPort {
         let (ended, result) = oneshot::channel();
         let job = Job::Serve { connection: connection.detach()?, ended };
         let task = engine.environment.replica_task(ReplicaTask { port: self.clone(), job });
-        target.send_when_room(Request::Spawn(task)).await;
+        target.send(Request::Spawn(task));
         Some(result)
     }
 

@@ -31,24 +31,29 @@ pub(crate) struct ShardHandle {
 }
 
 impl ShardHandle {
-    /// Submits a request: directly on the shard's own thread, and otherwise through the mailbox.
-    pub(crate) fn send(&self, request: Request) -> Sent {
+    /// Submits a request behind the caller's earlier ones: directly on the shard's own thread, and
+    /// otherwise through the mailbox.
+    #[inline]
+    pub(crate) fn send(&self, request: Request) {
         match find_local(self.key) {
-            Some(shard) => {
-                shard.dispatch(request);
-                Sent::Taken
-            }
+            Some(shard) => shard.dispatch(request),
             None => self.mailbox.send(request),
         }
     }
 
-    /// Returns whether [`send`](Self::send) would certainly refuse a request.
+    /// Like [`send`](Self::send), but drops the request if the mailbox is full.
+    pub(crate) fn try_send(&self, request: Request) -> Sent {
+        self.offer(request).map_or(Sent::Full, |()| Sent::Taken)
+    }
+
+    /// Returns whether [`try_send`](Self::try_send) would certainly refuse a request.
     #[inline]
     pub(crate) fn is_flooded(&self) -> bool {
         self.mailbox.is_flooded() && find_local(self.key).is_none()
     }
 
-    /// Like [`send`](Self::send), but waits while the mailbox is full.
+    /// Like [`send`](Self::send), but waits while the mailbox is full. This slows down a sender
+    /// that waits for no answer.
     pub(crate) async fn send_when_room(&self, mut request: Request) {
         while let Err(returned) = self.offer(request) {
             request = returned;

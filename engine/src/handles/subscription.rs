@@ -124,7 +124,7 @@ impl Subscription {
         let mut is_probed = false;
         while deliveries.is_empty() {
             for feed in &mut self.feeds {
-                feed.flush().await;
+                feed.send_changes(true);
             }
             if self.is_empty() || (is_probed && self.feeds.iter().all(FeedHandle::is_idle)) {
                 break;

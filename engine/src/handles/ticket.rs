@@ -82,7 +82,7 @@ async fn append(
     append_epoch: Epoch,
 ) -> Result<Appended, AppendError> {
     let partition = Partition { transaction: Some(terms), append_epoch, ..partition.clone() };
-    partition.append_when_room(batch, AppendOptions::default()).await
+    partition.append(batch, AppendOptions::default()).await
 }
 
 async fn ask<T>(
@@ -91,6 +91,6 @@ async fn ask<T>(
 ) -> Result<T, AppendError> {
     let (reply, answer) = oneshot::channel();
     let request = Request::Query { slot: partition.slot, query: query(reply) };
-    partition.shard.send_when_room(request).await;
+    partition.shard.send(request);
     answer.await.unwrap_or(Err(AppendError::Closed))
 }

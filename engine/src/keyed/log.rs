@@ -390,7 +390,6 @@ impl StateLog {
 
 async fn trim(partition: Partition, runtime: Rc<dyn Runtime>, to: Offset) {
     loop {
-        partition.wait_for_mailbox().await;
         match partition.trim(to).await {
             // The replicas have not confirmed the trim.
             Err(ChangeError::Busy { retry_after }) => runtime.sleep(retry_after).await,

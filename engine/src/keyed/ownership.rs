@@ -82,7 +82,7 @@ impl Ownership {
         }
         let confirmed = match freshness {
             Freshness::Known => Ok(()),
-            Freshness::Latest => self.confirm_complete().await,
+            Freshness::Latest => as_confirmation(self.partition.bounds(Freshness::Latest).await),
         };
         self.read_fenced(Freshness::Known).await.and(confirmed)
     }
@@ -125,16 +125,7 @@ impl Ownership {
     async fn read_fenced(&self, freshness: Freshness) -> Result<(), StateError> {
         let end = Read::from(self.partition.watermarks().committed);
         let read = Read { bytes_max: 1, freshness, ..end };
-        as_confirmation(self.partition.read_when_room(read, Some(self.epoch)).await)
-    }
-
-    async fn confirm_complete(&self) -> Result<(), StateError> {
-        loop {
-            match self.partition.bounds(Freshness::Latest).await {
-                Err(ReadError::Busy { .. }) => self.partition.wait_for_mailbox().await,
-                answer => return as_confirmation(answer),
-            }
-        }
+        as_confirmation(self.partition.read_fenced(self.epoch, read).await)
     }
 }
 

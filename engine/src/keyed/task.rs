@@ -119,7 +119,7 @@ impl<R: Send + 'static> TaskHandle<R> {
                 Err(error) => drop(opened.send(Err(error))),
             }
         };
-        partition.spawn(main).await;
+        partition.spawn(main);
         opening.await.unwrap_or_else(|_ended| Err(StateError::Closed.into()))?;
         Ok(handle)
     }

@@ -86,7 +86,7 @@ impl PartitionLog {
         }
     }
 
-    /// Admits the append that is next in order. If the arena is full, an ordered append becomes the
+    /// Admits the append that is next in order. If the arena is full, a waiting append becomes the
     /// first in the queue, and the result is `false`.
     #[inline]
     pub(super) fn admit_or_retry(
@@ -97,7 +97,7 @@ impl PartitionLog {
     ) -> bool {
         match self.stored.reserve(&batch) {
             Some(space) => self.admit(space, batch, terms, reply),
-            None if reply.is_ordered() => {
+            None if reply.waits() => {
                 self.stored.want_memory(batch.bytes());
                 let append = QueuedAppend { batch, terms, reply };
                 self.state.borrow_mut().pipeline.put_back(append, &self.context.load.spare_queues);
@@ -191,14 +191,14 @@ impl PartitionLog {
         }
     }
 
-    /// Checks the log's state, the batch size, the gate and the backpressure limits. An ordered
+    /// Checks the log's state, the batch size, the gate and the backpressure limits. A waiting
     /// append is queued at a limit.
     pub(crate) fn check_admission(
         &self,
         batch: &AppendBatch,
         reply: &AppendReply,
     ) -> Result<Admission, AppendError> {
-        let is_ordered = reply.is_ordered();
+        let waits = reply.waits();
         let state = self.state.borrow();
         let limits = &self.context.limits;
         self.stored.lifecycle().check_open()?;
@@ -220,7 +220,7 @@ impl PartitionLog {
         if self.activity() == Activity::Admitting
             && state.pipeline.waiting() == 0
             && self.has_space(batch.bytes(), || reply.may_use_reserve())
-            && (self.context.load.appends.get() < limits.appends_in_flight_max || is_ordered)
+            && (self.context.load.appends.get() < limits.appends_in_flight_max || waits)
             && self.stored.buffered_bytes() < limits.gathered_bytes_max
         {
             return Ok(Admission::Now);
@@ -233,7 +233,7 @@ impl PartitionLog {
         if self.tasks.is_scheduled(Task::AdmitBeforeClose) {
             return Err(AppendError::Closed);
         }
-        if is_ordered {
+        if waits {
             return Ok(Admission::Queued);
         }
         let buffered = self.stored.buffered_bytes() + state.pipeline.waiting_bytes();
@@ -366,6 +366,7 @@ impl PartitionLog {
             if !self.admit_or_retry(append.batch, append.terms, append.reply) {
                 return;
             }
+            self.note_dequeued();
         }
     }
 
@@ -375,6 +376,25 @@ impl PartitionLog {
         self.sub_appends_in_flight(waiting.len());
         for append in waiting {
             append.reply.send(Err(error.clone()));
+        }
+        self.note_dequeued();
+    }
+
+    /// Returns whether an append has no offset yet.
+    pub(crate) fn has_queued(&self) -> bool {
+        self.state.borrow().pipeline.waiting() > 0
+    }
+
+    /// Waits until each queued append has its offset or has failed.
+    pub(crate) async fn queue_emptied(&self) {
+        while self.has_queued() {
+            self.stored.progress().notified().await;
+        }
+    }
+
+    fn note_dequeued(&self) {
+        if !self.has_queued() {
+            self.stored.progress().notify_waiters();
         }
     }
 
@@ -393,6 +413,7 @@ impl PartitionLog {
                 self.reject(append.reply, disk_full(no_space.clone()));
             }
         }
+        self.note_dequeued();
         self.open_reserve_for_backlog();
     }
 

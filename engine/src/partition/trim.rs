@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures_util::future::{LocalBoxFuture, select};
 use palisade_engine_format::id::{Epoch, Offset};
-use palisade_engine_format::{LogPoint, Member, WallTime};
+use palisade_engine_format::{LogPoint, Member, WallTime, Watermarks};
 use palisade_engine_protocol::{Body, Leader, LeaseState, Stage, Unable};
 use palisade_engine_store::{Change, ChangeError, RetentionLimits};
 
@@ -35,7 +35,19 @@ impl PartitionLog {
     /// Drops the records below `to` and returns the new log start. Segments entirely below it are
     /// deleted once the checkpoint is durable.
     pub(crate) async fn trim(self: &Rc<Self>, to: Offset) -> Result<Offset, ChangeError> {
-        self.trim_as_owner(self.stored.change().await, to).await
+        let is_standalone = self.context.is_standalone();
+        if !is_standalone {
+            // Later appends go ahead while this trim waits, and must not bring `to` into range.
+            self.check_change(&self.state.borrow())?;
+            self.state.borrow().check_trim(to)?;
+        }
+        let change = self.stored.change().await;
+        let Watermarks { committed, log_end, .. } = self.state.borrow().sequencer.watermarks();
+        if is_standalone && committed < to && to <= log_end {
+            // The caller has not waited for its earlier appends.
+            change.drain().await?;
+        }
+        self.trim_as_owner(change, to).await
     }
 
     async fn trim_as_owner(

@@ -17,9 +17,7 @@ use palisade_engine_format::entries::Reset;
 use palisade_engine_format::id::{Epoch, Offset};
 use palisade_engine_format::producers::{BATCHES_KEPT, Producers, forgotten_entry};
 use palisade_engine_format::{LogPoint, Producer, ProducerEntry, StoredBatch, Watermarks};
-use palisade_engine_store::{
-    ChangeError, Drained, LIMIT_RETRY_AFTER, PayloadCheck, ReadError, Truncation,
-};
+use palisade_engine_store::{ChangeError, Drained, LIMIT_RETRY_AFTER, ReadError, Truncation};
 
 use super::api::read::{Read, ReadAnswer, ReadMode};
 use super::log::PartitionLog;
@@ -362,14 +360,11 @@ impl PartitionLog {
 
     /// Rejects a truncation that would split a batch. The error carries that batch's boundaries.
     async fn check_batch_boundary(self: &Rc<Self>, to: Offset) -> Result<(), ChangeError> {
-        let (reply, answer) = tokio::sync::oneshot::channel();
-        self.read(
-            Read { bytes_max: 1, ..Read::from(to) },
-            ReadMode { payloads: PayloadCheck::Now, ..ReadMode::RAW },
-            reply,
-        );
-        match answer.await.unwrap_or(Err(ReadError::Closed)) {
-            Ok(read) => match read.decode().batches.first() {
+        if to > self.state.borrow().sequencer.watermarks().committed {
+            return Err(ChangeError::Busy { retry_after: LIMIT_RETRY_AFTER });
+        }
+        match self.read_with_retries(Read { bytes_max: 1, ..Read::from(to) }).await {
+            Ok(read) => match read.batches.first() {
                 Some(batch) if batch.base_offset() < to => Err(ChangeError::OutOfRange {
                     offset: to,
                     start: batch.base_offset(),
@@ -463,7 +458,7 @@ impl PartitionLog {
     ) -> Result<(), ChangeError> {
         let mut from = offsets.start;
         while from < offsets.end {
-            from = match self.read_with_retries(from).await {
+            from = match self.read_with_retries(Read::from(from)).await {
                 Ok(answer) if answer.next_offset <= from => break,
                 Ok(answer) => {
                     let inside = answer.batches.iter().filter(|it| it.base_offset() < offsets.end);
@@ -485,11 +480,11 @@ impl PartitionLog {
         Ok(())
     }
 
-    async fn read_with_retries(self: &Rc<Self>, from: Offset) -> Result<ReadAnswer, ReadError> {
+    async fn read_with_retries(self: &Rc<Self>, read: Read) -> Result<ReadAnswer, ReadError> {
         let mut attempts = 1;
         loop {
-            // Producer ids are in the batch headers, which are always verified.
-            match self.read_from_disk(&Read::from(from), ReadMode::RAW).await {
+            // Offsets and producer ids are in the batch headers, which are always verified.
+            match self.read_from_disk(&read, ReadMode::RAW).await {
                 Err(ReadError::Busy { retry_after }) if attempts < READ_ATTEMPTS_MAX => {
                     attempts += 1;
                     self.context.store.wait_to_read_again(retry_after).await;

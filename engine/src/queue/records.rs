@@ -174,7 +174,7 @@ impl Records {
         }
         self.window.clear();
         let read = Read { bytes_max: READ_BYTES, ..Read::from(offset) };
-        self.window = self.partition.read_when_room(read, None).await?.batches;
+        self.window = self.partition.read(read).await?.batches;
         let beyond = ReadError::BeyondEnd { from: offset, committed: offset };
         self.window.first().cloned().ok_or(beyond)
     }

@@ -1,8 +1,10 @@
-//! The bounded, lock-free queue through which other threads send requests to a shard, and the waker
-//! that unparks it.
+//! The queue through which other threads send requests to a shard, and the waker that unparks it.
 //!
-//! Once the mailbox has ended, every queued or later request fails with `Closed`.
+//! Requests go into a bounded, lock-free ring. At its limit a sender chooses: it takes its request
+//! back, or lets it wait in order behind the ring. Once the mailbox has ended, every queued or later
+//! request fails with `Closed`.
 
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::Waker;
@@ -19,7 +21,7 @@ use crate::partition::ShardTruncations;
 /// The default of [`Engine::set_polling`](crate::Engine::set_polling).
 const POLLING_GAP_MICROS: u64 = 250;
 
-/// The result of sending a request.
+/// The result of a request that does not wait for room.
 #[derive(Debug)]
 pub(crate) enum Sent {
     /// The request is queued, or has already failed with `Closed`.
@@ -32,6 +34,10 @@ pub(crate) enum Sent {
 #[derive(Debug)]
 pub(crate) struct Mailbox {
     requests: ArrayQueue<Request>,
+    /// The requests that have found the ring full. No later one enters the ring before them.
+    overflow: Mutex<VecDeque<Request>>,
+    /// It changes only under the lock of `overflow`.
+    has_overflow: AtomicBool,
     pub(crate) truncations: Arc<ShardTruncations>,
     shard: Arc<AtomicWaker>,
     /// Whether a sender has found the mailbox full since the shard last received from it.
@@ -50,6 +56,8 @@ impl Mailbox {
     pub(crate) fn new(slots: usize) -> Mailbox {
         Mailbox {
             requests: ArrayQueue::new(slots.max(1)),
+            overflow: Mutex::default(),
+            has_overflow: AtomicBool::new(false),
             truncations: Arc::default(),
             polling_gap_micros: AtomicU64::new(POLLING_GAP_MICROS),
             shard: Arc::new(AtomicWaker::new()),
@@ -85,22 +93,21 @@ impl Mailbox {
         own.is_some() && own.as_ref() == self.runtime.get()
     }
 
-    /// Queues a request and wakes the shard if it is parked.
-    pub(crate) fn send(&self, request: Request) -> Sent {
-        match self.offer(request) {
-            Ok(()) => Sent::Taken,
-            Err(_gone) => {
-                self.is_room_wanted.store(true, Ordering::Relaxed);
-                Sent::Full
-            }
-        }
+    /// Queues a request behind all earlier ones, even if the mailbox is full.
+    pub(crate) fn send(&self, request: Request) {
+        let Err(request) = self.offer(request) else { return };
+        let mut overflow = self.overflow();
+        overflow.push_back(request);
+        self.has_overflow.store(true, Ordering::SeqCst);
+        drop(overflow);
+        self.announce_request();
     }
 
     /// Returns whether the mailbox is still full after it has refused a request. Otherwise this
     /// reads no cache line that the shard writes.
     #[inline]
     pub(crate) fn is_flooded(&self) -> bool {
-        self.is_room_wanted.load(Ordering::Relaxed) && self.requests.is_full()
+        self.is_room_wanted.load(Ordering::Relaxed) && self.is_full()
     }
 
     /// Queues a request, or returns it if the mailbox is full.
@@ -110,14 +117,20 @@ impl Mailbox {
             request.refuse_closed();
             return Ok(());
         }
-        self.requests.push(request)?;
-        // The shard may have ended between the check and the push, and would never see this
-        // request.
-        if self.ended.load(Ordering::Acquire) {
+        let pushed = if self.has_overflow() { Err(request) } else { self.requests.push(request) };
+        match &pushed {
+            Ok(()) => self.announce_request(),
+            Err(_) => self.is_room_wanted.store(true, Ordering::Relaxed),
+        }
+        pushed
+    }
+
+    fn announce_request(&self) {
+        // The shard may have ended since the sender's check, and would never see the request.
+        if self.ended.load(Ordering::SeqCst) {
             self.refuse_all();
         }
         self.shard.wake();
-        Ok(())
     }
 
     /// Resolves when a request may fit, or the mailbox has ended.
@@ -125,7 +138,7 @@ impl Mailbox {
         let room = self.room.notified();
         self.is_room_wanted.store(true, Ordering::SeqCst);
         // If the queue is still full, the shard receives from it later, and then sees the flag.
-        if self.requests.is_full() && !self.is_ended() {
+        if self.is_full() && !self.is_ended() {
             room.await;
         }
     }
@@ -138,14 +151,51 @@ impl Mailbox {
         }
     }
 
-    /// Takes the next request. Only the shard calls this.
+    /// Takes the next request.
     pub(crate) fn receive(&self) -> Option<Request> {
+        self.requests.pop().or_else(|| self.receive_overflow())
+    }
+
+    /// Overflowed requests pass through the ring, because a sender's earlier request may have
+    /// entered it since it was found empty.
+    fn receive_overflow(&self) -> Option<Request> {
+        if !self.has_overflow() {
+            return None;
+        }
+        let mut overflow = self.overflow();
+        while let Some(request) = overflow.pop_front() {
+            if let Err(request) = self.requests.push(request) {
+                overflow.push_front(request);
+                return self.requests.pop();
+            }
+        }
+        *overflow = VecDeque::new();
+        self.has_overflow.store(false, Ordering::SeqCst);
         self.requests.pop()
     }
 
     /// Returns whether no request is queued.
     pub(crate) fn is_empty(&self) -> bool {
-        self.requests.is_empty()
+        self.requests.is_empty() && !self.has_overflow()
+    }
+
+    /// Counts the queued requests.
+    pub(crate) fn len(&self) -> usize {
+        let overflow = self.overflow();
+        self.requests.len() + overflow.len()
+    }
+
+    fn is_full(&self) -> bool {
+        self.has_overflow() || self.requests.is_full()
+    }
+
+    #[inline]
+    fn has_overflow(&self) -> bool {
+        self.has_overflow.load(Ordering::SeqCst)
+    }
+
+    fn overflow(&self) -> MutexGuard<'_, VecDeque<Request>> {
+        self.overflow.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Registers the shard's waker. Check the mailbox again afterwards, before parking.
@@ -176,7 +226,7 @@ impl Mailbox {
 
     /// Ends the mailbox: all queued and later requests fail with `Closed`.
     pub(crate) fn end(&self) {
-        self.ended.store(true, Ordering::Release);
+        self.ended.store(true, Ordering::SeqCst);
         self.refuse_all();
         self.room.notify_waiters();
     }
@@ -196,7 +246,7 @@ impl Mailbox {
     }
 
     fn refuse_all(&self) {
-        while let Some(request) = self.requests.pop() {
+        while let Some(request) = self.receive() {
             request.refuse_closed();
         }
     }

@@ -1,6 +1,7 @@
 //! A shard: one thread with its mailbox, its event loop and its partitions. It dispatches requests,
 //! and knows nothing about a log's contents.
 
+mod call_order;
 mod claims;
 mod counters;
 mod create;

@@ -91,7 +91,6 @@ fn create_error(error: CreateError) -> PromiseError {
             PromiseError::Unknown { reason: UnknownLog::SetAside }
         }
         CreateError::Missing { .. } => PromiseError::Unknown { reason: UnknownLog::Missing },
-        CreateError::Busy { retry_after } => PromiseError::Busy { retry_after },
         // Like a full disk, the limit lasts until something is deleted.
         CreateError::TooManyPartitions { .. } => PromiseError::DiskFull,
         CreateError::Disk(error) if error.is_full() => PromiseError::DiskFull,

@@ -8,7 +8,7 @@ use tokio::sync::Mutex;
 use crate::partition::{SharedStatus, TimestampIndex};
 
 /// A partition's index on its shard. It is never reused while the engine is open.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Slot(pub(crate) usize);
 
 /// A partition that has been opened on a shard.

@@ -132,12 +132,6 @@ pub enum CreateError {
         /// The limit.
         partitions_max: usize,
     },
-    /// The shard's mailbox is full, or the shard is at another limit. Retry after `retry_after`.
-    #[error("the shard is at a limit; try again in {retry_after:?}")]
-    Busy {
-        /// How long to wait before the next attempt.
-        retry_after: std::time::Duration,
-    },
     /// An I/O operation failed, or the disk is full.
     #[error("{0}")]
     Disk(Arc<DiskError>),

@@ -12,6 +12,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
 use futures_util::future::{Either, select};
 use futures_util::stream::{self, StreamExt};
@@ -25,6 +26,7 @@ use palisade_engine_store::{
 };
 use tokio::sync::{Semaphore, oneshot};
 
+use super::call_order::CallOrder;
 use super::claims::Claims;
 use super::counters::ShardCounters;
 use super::create::InitialState;
@@ -34,7 +36,7 @@ use super::local::{LocalShard, Registration, ShardKey};
 use super::mailbox::Mailbox;
 use super::record::{PartitionRecord, Slot};
 use super::report::{PartitionOpened, ShardReport};
-use super::request::{Change, Reply, Request};
+use super::request::{Change, OnDeleted, Reply, Request};
 use super::watchdog::Watchdog;
 use crate::partition::connections::Connections;
 use crate::partition::{
@@ -50,6 +52,9 @@ const RECEIVED_BESIDE_FLUSH: usize = 64;
 
 /// How many appends of one request ahead their partitions are loaded into the CPU cache.
 const APPENDS_AHEAD: usize = 3;
+
+/// How long a close waits for the next of the earlier calls to end.
+const TURN_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The number of partitions that close concurrently, so that they share fsyncs.
 const CLOSED_AT_ONCE: usize = 1024;
@@ -132,6 +137,7 @@ pub(crate) struct Shard {
     pub(super) context: Rc<LogContext>,
     environment: Box<dyn Any>,
     intake: Intake,
+    order: CallOrder,
     /// Indexed by slot. An entry is `None` after its partition was deleted or reopened.
     partitions: RefCell<Vec<Option<OpenPartition>>>,
     pub(super) slots: RefCell<BTreeMap<PartitionId, Slot>>,
@@ -187,6 +193,7 @@ impl Shard {
             context,
             environment: environment.original,
             intake: Intake::default(),
+            order: CallOrder::default(),
             partitions: RefCell::default(),
             slots: RefCell::default(),
             offline: RefCell::default(),
@@ -327,7 +334,10 @@ impl Shard {
     /// Dispatches the requests in the mailbox. Each partition is loaded into the CPU cache while
     /// the request before it is handled.
     fn receive_requests(self: &Rc<Self>, is_last: bool) {
-        let count = if self.context.store.is_flushing() && !is_last {
+        let count = if is_last {
+            // The senders that wait for room may be many, but must not keep the shard open.
+            self.setup.mailbox.len()
+        } else if self.context.store.is_flushing() {
             RECEIVED_BESIDE_FLUSH
         } else {
             self.setup.limits.mailbox_slots
@@ -408,6 +418,7 @@ impl Shard {
         self.setup.mailbox.end();
         let mut report = ShardReport::default();
         let closes = async {
+            self.finish_turns().await;
             let admit = |log: Rc<PartitionLog>| async move { log.admit_before_close().await };
             stream::iter(self.logs()).for_each_concurrent(None, admit).await;
             self.context.store.begin_closing();
@@ -433,6 +444,17 @@ impl Shard {
         report.unclean.sort();
         for reply in self.setup.mailbox.take_closers() {
             drop(reply.send(Ok(report.clone())));
+        }
+    }
+
+    /// Lets the calls from before a close take effect. It gives up if their turns stop ending.
+    async fn finish_turns(&self) {
+        while self.order.has_turns() {
+            let ended = pin!(self.order.turn_ended.notified());
+            if let Either::Right(_) = select(ended, self.context.runtime.sleep(TURN_WAIT_MAX)).await
+            {
+                return self.order.refuse_held();
+            }
         }
     }
 
@@ -501,9 +523,45 @@ impl LocalShard for Shard {
 impl Shard {
     fn handle(self: Rc<Self>, request: Request) {
         if self.is_closing.get() {
-            request.refuse_closed();
-            return;
+            return request.refuse_closed();
         }
+        let request = match self.order.has_turns().then(|| self.slot_of_call(&request)).flatten() {
+            Some(slot) => self.order.hold(slot, request, &self.setup.limits),
+            None => Some(request),
+        };
+        if let Some(request) = request {
+            self.start_request(request);
+        }
+    }
+
+    /// Returns the partition in whose order a request has its place.
+    fn slot_of_call(&self, request: &Request) -> Option<Slot> {
+        match request {
+            Request::Append { slot, .. }
+            | Request::Sync { slot, .. }
+            | Request::Read { slot, .. }
+            | Request::Query { slot, .. }
+            | Request::Change { slot, .. }
+            | Request::Compact { slot, .. } => Some(*slot),
+            Request::Delete { id, .. } | Request::Reopen { id, .. } => {
+                self.slots.borrow().get(id).copied()
+            }
+            _ => None,
+        }
+    }
+
+    /// Runs `call` in a turn of the partition. `call` must end the turn.
+    fn in_turn<F: Future<Output = ()> + 'static>(
+        self: &Rc<Self>,
+        slot: Slot,
+        call: impl FnOnce(CallTurn) -> F,
+    ) {
+        self.order.begin_turn(slot);
+        self.context.runtime.spawn(Box::pin(call(CallTurn { shard: self.clone(), slot })));
+    }
+
+    #[inline]
+    fn start_request(self: Rc<Self>, request: Request) {
         match request {
             Request::Append { slot, batch, terms, reply } => match self.log(slot) {
                 Some(log) => {
@@ -528,6 +586,11 @@ impl Shard {
                 None => drop(reply.send(Err(ReadError::Closed))),
             },
             Request::Sync { slot, reply } => match self.log(slot) {
+                Some(log) if log.has_queued() => self.in_turn(slot, |turn| async move {
+                    log.queue_emptied().await;
+                    log.sync(reply);
+                    turn.end();
+                }),
                 Some(log) => log.sync(reply),
                 None => reply.send(Err(AppendError::Closed)),
             },
@@ -538,17 +601,57 @@ impl Shard {
     }
 
     fn compact(self: Rc<Self>, slot: Slot, reply: Reply<Offset, CompactionError>) {
-        self.start(reply, ChangeError::Closed.into(), slot, |log| async {
-            Compactor(log).compact_now().await
+        let Some(log) = self.log(slot) else { return };
+        self.in_turn(slot, |turn| async move {
+            log.queue_emptied().await;
+            // A pass takes long, and appends go on beside it.
+            let compactor = Compactor(log);
+            drop(reply.send(turn.end_once_started(compactor.compact_now()).await));
         });
+    }
+
+    fn change_log(self: Rc<Self>, slot: Slot, change: Change, reply: Reply<Offset, ChangeError>) {
+        let Some(log) = self.log(slot) else { return };
+        // The partition must not stall while a deletion waits for other machines.
+        let is_replicated = !self.context.is_standalone()
+            && matches!(change, Change::Trim(_) | Change::ApplyRetention);
+        self.in_turn(slot, |turn| async move {
+            if change == Change::Close {
+                log.admit_before_close().await;
+            } else {
+                log.queue_emptied().await;
+            }
+            let change = apply_change(log, change);
+            let changed = if is_replicated {
+                turn.end_once_started(change).await
+            } else {
+                turn.end_after(change).await
+            };
+            drop(reply.send(changed));
+        });
+    }
+
+    fn delete_log(
+        self: Rc<Self>,
+        id: PartitionId,
+        forget: OnDeleted,
+        reply: Reply<(), ChangeError>,
+    ) {
+        let slot = self.slots.borrow().get(&id).copied();
+        let shard = self.clone();
+        let delete = async move { shard.delete(id, forget).await };
+        match slot {
+            Some(slot) => self.in_turn(slot, |turn| async move {
+                drop(reply.send(turn.end_after(delete).await));
+            }),
+            None => self.answer(reply, delete),
+        }
     }
 
     /// Handles a request that is neither an append nor a read.
     fn change(self: Rc<Self>, request: Request) {
         match request {
-            Request::Change { slot, change, reply } => {
-                self.start(reply, ChangeError::Closed, slot, move |log| apply_change(log, change));
-            }
+            Request::Change { slot, change, reply } => self.change_log(slot, change, reply),
             Request::Compact { slot, reply } => self.compact(slot, reply),
             Request::Grant { slot, grant, reply } => {
                 self.start(reply, GrantError::Closed, slot, move |log| async move {
@@ -587,10 +690,7 @@ impl Shard {
             Request::Reopen { id, done } => {
                 self.open_one(done, async move |shard| shard.reopen(id).await);
             }
-            Request::Delete { id, forget, reply } => {
-                let shard = self.clone();
-                self.answer(reply, async move { shard.delete(id, forget).await });
-            }
+            Request::Delete { id, forget, reply } => self.delete_log(id, forget, reply),
             Request::RemoveOldJournals { damaged, whole, imported } => {
                 let runtime = self.context.runtime.clone();
                 runtime.spawn(Box::pin(async move {
@@ -643,6 +743,39 @@ impl Shard {
     }
 }
 
+/// A call's turn on its partition. It has no destructor, because a task is dropped only with its
+/// shard, where no further call may start.
+#[must_use = "the partition's later calls wait until the turn ends"]
+struct CallTurn {
+    shard: Rc<Shard>,
+    slot: Slot,
+}
+
+impl CallTurn {
+    fn end(self) {
+        self.shard.order.end_turn(self.slot, |call| self.shard.clone().start_request(call));
+    }
+
+    async fn end_after<T>(self, work: impl Future<Output = T>) -> T {
+        let result = work.await;
+        self.end();
+        result
+    }
+
+    /// Ends the turn when `work` first waits. By then it has its place in the queue of the log's
+    /// changes.
+    async fn end_once_started<T>(self, work: impl Future<Output = T>) -> T {
+        let mut work = pin!(work);
+        let mut turn = Some(self);
+        std::future::poll_fn(|task| {
+            let polled = work.as_mut().poll(task);
+            turn.take().into_iter().for_each(CallTurn::end);
+            polled
+        })
+        .await
+    }
+}
+
 async fn apply_change(log: Rc<PartitionLog>, change: Change) -> Result<Offset, ChangeError> {
     match change {
         Change::Trim(to) => log.trim(to).await,
@@ -653,10 +786,7 @@ async fn apply_change(log: Rc<PartitionLog>, change: Change) -> Result<Offset, C
         Change::Set(Setting::Compaction(settings)) => Compactor(log).set(settings).await,
         Change::Set(setting) => log.alter(|settings| settings.with(setting)).await,
         Change::StartAt(start) => log.start_at(start).await,
-        Change::Close => {
-            log.admit_before_close().await;
-            log.close().await
-        }
+        Change::Close => log.close().await,
     }
 }
 

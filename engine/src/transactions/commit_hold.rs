@@ -168,7 +168,7 @@ impl CommitHold {
     /// Uses the shard's timer, because the caller may have none.
     async fn sleep(&self, duration: Duration) -> Result<(), StateError> {
         let (mut sender, elapsed) = oneshot::channel();
-        let timer = self.log.spawn(move |runtime| async move {
+        self.log.spawn(move |runtime| async move {
             let has_elapsed = tokio::select! {
                 biased;
                 () = sender.closed() => false,
@@ -178,7 +178,6 @@ impl CommitHold {
                 _ = sender.send(());
             }
         });
-        timer.await;
         elapsed.await.or(Err(StateError::Closed))
     }
 

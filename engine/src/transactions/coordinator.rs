@@ -88,7 +88,7 @@ impl Coordinator {
         let hold = Arc::new(CommitHold::new(table.clone(), log.clone()));
         let coordinator = Coordinator { table, log, finisher, hold };
         let finisher = Finisher::new(&coordinator, participants);
-        coordinator.log.spawn(move |runtime| finisher.run(runtime, commands)).await;
+        coordinator.log.spawn(move |runtime| finisher.run(runtime, commands));
         Ok(coordinator)
     }
 

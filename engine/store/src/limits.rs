@@ -10,7 +10,7 @@ pub(crate) const SEQUENTIAL_READERS_MAX: usize = 8;
 
 /// The resource limits of one shard. Each shard of an engine gets these limits for itself.
 ///
-/// A request that reaches a queue limit fails with a `Busy` error; no queue grows without bound.
+/// At a limit, a call waits for its turn. `try_append` and `try_read` fail with `Busy` instead.
 /// The *arena* is the shard's fixed pool of I/O memory
 /// (`EngineConfig::arena_bytes`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

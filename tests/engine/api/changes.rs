@@ -9,19 +9,13 @@ use palisade_engine::{AppendOptions, Engine, Partition, PartitionSettings, Read,
 
 use crate::support::{batch, config, open, partition, read_all, scratch, wait};
 
-/// Appends batches of 10 records of 1,000 bytes, and retries on `Busy`.
+/// Appends batches of 10 records of 1,000 bytes.
 fn fill(log: &Partition, batches: usize) {
     wait(async {
         for _ in 0..batches {
             let first = log.watermarks().log_end.0;
             let all: Vec<_> = (first..first + 10).map(record).collect();
-            loop {
-                match log.append(batch(&all), AppendOptions::default()).await {
-                    Ok(_) => break,
-                    Err(AppendError::Busy { .. }) => {}
-                    Err(error) => panic!("{error}"),
-                }
-            }
+            log.append(batch(&all), AppendOptions::default()).await.unwrap();
         }
     });
 }

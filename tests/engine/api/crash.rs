@@ -195,7 +195,7 @@ async fn await_appends(appends: &mut Vec<(palisade_engine::Append, Vec<u8>)>, mo
                     model.must.insert(offset, tag.clone());
                 }
             }
-            Err(AppendError::Busy { .. } | AppendError::OffsetMismatch { .. }) => {}
+            Err(AppendError::OffsetMismatch { .. }) => {}
             Err(error) => panic!("{error}"),
         }
     }

@@ -38,7 +38,6 @@ fn random_calls_keep_the_order_of_each_partition_and_survive_a_restart() {
             let offset = expected[index].len() as u64;
             match result {
                 Ok(appended) => assert_eq!(appended.base_offset.0, offset, "seed {seed}"),
-                Err(AppendError::Busy { .. }) => continue,
                 Err(error) => panic!("seed {seed}: {error}"),
             }
             expected[index].push((offset, record));
@@ -86,7 +85,7 @@ fn each_batch_of_a_call_fails_alone() {
 }
 
 #[test]
-fn full_mailbox_refuses_a_whole_call_but_delays_an_ordered_append() {
+fn full_mailbox_refuses_only_the_call_that_sheds_load() {
     let directory = scratch();
     let mut config = config(directory.path(), IoChoice::Auto);
     config.limits.mailbox_slots = 1;
@@ -99,16 +98,14 @@ fn full_mailbox_refuses_a_whole_call_but_delays_an_ordered_append() {
     let mut queue = AppendQueue::new();
     let mut appender = orders.appender();
 
-    queue.append(1, &orders, batch(&["refused"]), options);
+    queue.try_append(1, &orders, batch(&["refused"]), options);
     let ordered = queue.append_in_order(2, &mut appender, batch(&["delayed"]), options);
-    let mut ordered = Box::pin(ordered);
-    assert!(futures_util::FutureExt::now_or_never(ordered.as_mut()).is_none());
-    blocking::wait(ordered).unwrap();
+    futures_util::FutureExt::now_or_never(ordered).unwrap().unwrap();
     blocking::wait(queue.wait_for_all());
 
     assert!(matches!(queue.take()[..], [(1, Err(AppendError::Busy { .. })), (2, Ok(_))]));
     assert!(blocking::wait(queue.next()).is_empty());
     assert!(matches!(blocking::wait(calls.remove(0))[..], [Ok(_), Ok(_)]));
     let last = blocking::wait(calls.pop().unwrap());
-    assert!(matches!(last[..], [Err(AppendError::Busy { .. }), Err(AppendError::Busy { .. })]));
+    assert_eq!(Vec::from_iter(last.into_iter().map(|it| it.unwrap().base_offset.0)), [198, 199]);
 }

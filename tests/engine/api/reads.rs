@@ -36,19 +36,8 @@ fn fill(log: &Partition, batches: u64) {
     }
 }
 
-/// Appends a batch, and backs off and retries on `Busy`.
 fn append(log: &Partition, batch: &RecordBatch) {
-    for _ in 0..1_000 {
-        match wait(log.append(batch.clone(), AppendOptions::default())) {
-            Ok(_) => return,
-            Err(AppendError::Busy { retry_after }) => {
-                let end = Read::from(log.watermarks().committed);
-                wait(log.read(Read { wait: Wait::UpTo(retry_after), ..end })).unwrap();
-            }
-            Err(error) => panic!("{error}"),
-        }
-    }
-    panic!("the append is still rejected as busy");
+    wait(log.append(batch.clone(), AppendOptions::default())).unwrap();
 }
 
 /// Returns a reopened engine with one shard, whose log is on disk but not in the tail cache.

@@ -88,7 +88,7 @@ fn full_mailbox_and_limits_answer_busy() {
     let log = partition(&engine);
 
     let appends: Vec<_> =
-        (0..5_000).map(|_| log.append(batch(&["x"]), AppendOptions::default())).collect();
+        (0..5_000).map(|_| log.try_append(batch(&["x"]), AppendOptions::default())).collect();
     let answers: Vec<_> = appends.into_iter().map(|append| append.wait()).collect();
 
     assert!(answers.iter().any(Result::is_ok));

@@ -420,7 +420,7 @@ fn read_at_the_end_of_an_owner_that_is_not_ready_returns_busy() {
         let known = cluster.replica(1).watermarks();
         assert!(known.committed < end && end <= known.log_end, "{known:?}");
 
-        let early = cluster.replica(1).read(Read::from(end)).await;
+        let early = cluster.replica(1).try_read(Read::from(end)).await;
 
         assert!(matches!(early, Err(ReadError::Busy { .. })), "{early:?}");
     });

@@ -178,7 +178,7 @@ fn read_without_a_file_descriptor_returns_busy() {
     let full = Fault::new(DiskOperation::Open, FaultKind::OpenFiles).for_ever();
     world.storage().inject(full.with_extension("segment"));
 
-    let refused = world.run(partition.read(Read::from(Offset(0))));
+    let refused = world.run(partition.try_read(Read::from(Offset(0))));
 
     assert!(matches!(refused, Err(ReadError::Busy { .. })), "{refused:?}");
     world.storage().clear_faults();

@@ -46,7 +46,7 @@ async fn stop_under_load(engine: Engine, is_closed: bool) -> Vec<bytes::Bytes> {
     for read in reads {
         match read {
             Ok(answer) => assert!(!answer.batches.is_empty()),
-            Err(ReadError::Closed | ReadError::Busy { .. }) => {}
+            Err(ReadError::Closed) => {}
             Err(error) => panic!("{error}"),
         }
     }
@@ -62,7 +62,7 @@ async fn stop_under_load(engine: Engine, is_closed: bool) -> Vec<bytes::Bytes> {
                 assert_eq!(appended.base_offset.0, 5 + kept.len() as u64);
                 kept.push(record);
             }
-            Err(AppendError::Closed | AppendError::Busy { .. }) => {}
+            Err(AppendError::Closed) => {}
             Err(error) => panic!("a graceful stop returned {error}"),
         }
     }
@@ -109,13 +109,7 @@ fn l35_process_that_dies_under_load_leaves_no_future_hanging() {
         world.machine().kill_process();
 
         for answer in world.run(join_all(appends)) {
-            assert!(
-                matches!(
-                    answer,
-                    Ok(_) | Err(AppendError::Unknown { .. } | AppendError::Busy { .. })
-                ),
-                "{answer:?}"
-            );
+            assert!(matches!(answer, Ok(_) | Err(AppendError::Unknown { .. })), "{answer:?}");
         }
         drop((partition, engine));
         drop(world.open());

@@ -53,12 +53,8 @@ pub(crate) async fn batch_at(
     partition: &Partition,
     from: Offset,
 ) -> Result<Option<StoredBatch>, ErrorCode> {
-    let batch = match partition.read(Read { bytes_max: 1, ..Read::from(from) }).await {
-        // A reader waits for the shard, but reads far more.
-        Err(ReadError::Busy { .. }) => partition.reader(from).next().await.transpose(),
-        answer => answer.map(|answer| answer.batches.into_iter().next()),
-    };
-    batch.map_err(read_failed)
+    let answer = partition.read(Read { bytes_max: 1, ..Read::from(from) }).await;
+    Ok(answer.map_err(read_failed)?.batches.into_iter().next())
 }
 
 /// Lets the engine compact Kafka's batches. A null value is a tombstone.

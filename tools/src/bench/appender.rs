@@ -104,7 +104,7 @@ impl<'a> Appender<'a> {
     async fn append(&self, append: Append<'a>, started: Duration) -> Completion<'a> {
         let options = AppendOptions { durability: self.durability, ..AppendOptions::default() };
         let partition = &self.partitions[append.partition];
-        let result = partition.append(append.batch.records.clone(), options).await;
+        let result = partition.try_append(append.batch.records.clone(), options).await;
         Completion { append, started, result }
     }
 

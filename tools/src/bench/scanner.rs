@@ -93,7 +93,7 @@ impl Scanner<'_> {
     ) -> (usize, Offset, Result<Completion, ReadError>) {
         let started = clock.elapsed();
         let read = Read { bytes_max: self.bytes_max, ..Read::from(from) };
-        let result = self.partition.read(read).await.map(|answer| Completion {
+        let result = self.partition.try_read(read).await.map(|answer| Completion {
             next: answer.next_offset,
             records: answer.next_offset.0.saturating_sub(from.0),
             latency: clock.elapsed().saturating_sub(started),

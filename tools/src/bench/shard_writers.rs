@@ -48,7 +48,7 @@ impl ShardWriters {
             turn.set((turn.get() + 1) % self.partitions.len());
             let clock = Stopwatch::start();
             loop {
-                match partition.append(self.batch.records.clone(), options).await {
+                match partition.try_append(self.batch.records.clone(), options).await {
                     Ok(appended) => {
                         let records = u64::from(appended.records);
                         self.recorder.record(clock.elapsed(), records, self.batch.record_bytes);

@@ -33,8 +33,8 @@ pub struct Appended {
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum AppendError {
-    /// Backpressure: the partition or its shard is at one of its
-    /// [limits](palisade_engine_store::ShardLimits). Retry the same append after `retry_after`.
+    /// The partition or its shard is at one of its [limits](palisade_engine_store::ShardLimits).
+    /// Only `try_append` and `reserve` fail this way. Retry the same call after `retry_after`.
     #[error("the partition or its shard is at a limit; try again in {retry_after:?}")]
     Busy {
         /// How long to wait before the next attempt.

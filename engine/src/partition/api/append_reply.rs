@@ -89,7 +89,7 @@ enum Receiver {
 pub(crate) struct AppendReply {
     receiver: Receiver,
     share: Option<WindowShare>,
-    waits: bool,
+    is_shed: bool,
     may_use_reserve: bool,
 }
 
@@ -104,7 +104,7 @@ impl AppendReply {
     }
 
     fn to(receiver: Receiver) -> AppendReply {
-        AppendReply { receiver, share: None, waits: false, may_use_reserve: false }
+        AppendReply { receiver, share: None, is_shed: false, may_use_reserve: false }
     }
 
     /// Makes this the reply of an append that helps to end a transaction.
@@ -126,19 +126,18 @@ impl AppendReply {
         cost_bytes: u32,
     ) -> AppendReply {
         let share = WindowShare { window, position, cost_bytes, is_answered: false };
-        AppendReply { share: Some(share), waits: true, ..self }
+        AppendReply { share: Some(share), ..self }
     }
 
-    /// Makes this the reply of a caller that blocks, and so has no other append.
-    pub(crate) fn blocking(self) -> AppendReply {
-        AppendReply { waits: true, ..self }
+    /// Makes this the reply of an append that fails with `Busy` at a limit.
+    pub(crate) fn shedding(self) -> AppendReply {
+        AppendReply { is_shed: true, ..self }
     }
 
-    /// Returns whether the append waits at a limit, instead of failing with `Busy`. Its window or
-    /// its thread bounds how many do.
+    /// Returns whether the append waits at a limit, instead of failing with `Busy`.
     #[inline]
-    pub(crate) fn is_ordered(&self) -> bool {
-        self.waits
+    pub(crate) fn waits(&self) -> bool {
+        !self.is_shed
     }
 
     /// Fails if an earlier append of the same appender has failed.
@@ -164,16 +163,6 @@ impl AppendReply {
         match self.receiver {
             Receiver::Own(reply) => reply.send(answer),
             Receiver::Shared(mut reply) => reply.send(answer),
-        }
-    }
-
-    /// Discards the reply of an append that was never submitted.
-    pub(crate) fn withdraw(mut self) {
-        if let Some(share) = &mut self.share {
-            (share.cost_bytes, share.is_answered) = (0, true);
-        }
-        if let Receiver::Shared(reply) = &mut self.receiver {
-            reply.withdraw();
         }
     }
 }

@@ -70,11 +70,6 @@ impl TokenReply {
             results.push((self.token, result));
         }
     }
-
-    /// Reports no result, because the append was never submitted.
-    pub(super) fn withdraw(&mut self) {
-        self.results = None;
-    }
 }
 
 impl Drop for TokenReply {
@@ -109,7 +104,6 @@ mod tests {
         assert!(results.poll_count(&mut Context::from_waker(&waker), 2).is_pending());
 
         results.reply(1).send(Err(AppendError::EmptyBatch));
-        results.reply(2).withdraw();
         assert_eq!(wakes.0.load(Ordering::Relaxed), 0);
         drop(results.reply(3));
 

@@ -126,12 +126,14 @@ impl ReadMode {
     /// A read whose caller verifies the payloads.
     pub(crate) const ORDINARY: ReadMode = ReadMode {
         payloads: PayloadCheck::Later,
-        waits_for_room: false,
+        waits_for_room: true,
         fence: None,
         isolation: Isolation::Stable,
     };
 
-    pub(crate) const RAW: ReadMode = ReadMode { isolation: Isolation::Raw, ..ReadMode::ORDINARY };
+    /// A read of the log's own workflows, which handle `Busy` themselves.
+    pub(crate) const RAW: ReadMode =
+        ReadMode { isolation: Isolation::Raw, waits_for_room: false, ..ReadMode::ORDINARY };
 }
 
 /// Where an epoch ends in a log; see [`Partition::epoch_end`](crate::Partition::epoch_end).

@@ -218,7 +218,7 @@ async fn try_apply_grant(
             // An unclean election has chosen this replica, but its files are missing. It restarts
             // empty if the operator accepted that loss.
             Err(CreateError::Missing { .. }) => recreate_missing(engine, gate, frame).await?,
-            Err(error) => return Err(ApplyError::from_create(error)),
+            Err(error) => return Err(ApplyError::Create(error)),
         }
     }
     let compaction = assignments.inbox().compaction(frame.partition.stream);
@@ -283,13 +283,6 @@ fn is_stored(partition: &Partition, changed: Result<(), ChangeError>) -> Result<
 }
 
 impl ApplyError {
-    fn from_create(error: CreateError) -> ApplyError {
-        match error {
-            CreateError::Busy { retry_after } => ApplyError::Busy(retry_after),
-            error => ApplyError::Create(error),
-        }
-    }
-
     fn from_grant(error: GrantError) -> ApplyError {
         match error {
             GrantError::Busy { retry_after } => ApplyError::Busy(retry_after),

@@ -88,7 +88,7 @@ impl<'a> Responses<'a> {
     ) {
         self.begin();
         let queue = &mut self.appends.borrow_mut()[usize::from(ticket.is_v11)];
-        queue.append(ticket.number, partition, batch, options);
+        queue.try_append(ticket.number, partition, batch, options);
     }
 
     pub(super) fn await_later(&self, pending: Pending) {

@@ -232,7 +232,7 @@ async fn read_within(
     let read = Read { bytes_max, ..Read::from(Offset(request.from)) };
     if request.wait_ms > 0 && read.from >= partition.stable_offset() {
         let wait = Wait::UpTo(Duration::from_millis(u64::from(request.wait_ms)).min(READ_WAIT_MAX));
-        let answer = partition.read(Read { wait, ..read }).await?;
+        let answer = partition.try_read(Read { wait, ..read }).await?;
         let permit = budget.clone().try_acquire_many_owned(permits).ok();
         if answer.batches.is_empty() || permit.is_some() {
             return Ok((answer, permit));
@@ -240,5 +240,5 @@ async fn read_within(
     }
     // The semaphore is never closed.
     let permit = budget.acquire_many_owned(permits).await.ok();
-    Ok((partition.read(read).await?, permit))
+    Ok((partition.try_read(read).await?, permit))
 }

@@ -64,7 +64,7 @@ impl TransactionServer {
         let slot = (joined.key, claim.producer);
         let writers = self.writers.borrow();
         let known = writers.get(&slot).filter(|(epoch, _)| *epoch == claim.epoch);
-        let first_attempt = known.map(|(_, writer)| writer.append(batch.clone(), options));
+        let first_attempt = known.map(|(_, writer)| writer.try_append(batch.clone(), options));
         drop(writers);
         Box::pin(async move {
             if let Some(append) = first_attempt {
@@ -87,7 +87,7 @@ impl TransactionServer {
             let id = self.node.join(claim, vec![joined]).await?;
             drop(permit);
             let writer = ticket.for_transaction(id.number);
-            let append = writer.append(batch, options);
+            let append = writer.try_append(batch, options);
             self.remember(slot, (epoch, writer));
             match append.await {
                 // The next attempt gets a new ticket, or the coordinator's reason.
