@@ -40,7 +40,7 @@ use palisade_engine_store::{ChangeError, ReadError};
 pub use self::local_engine::LocalEngine;
 use self::thread_loop::ThreadLoop;
 pub use self::transactions::{Transaction, TransactionalProducer, Transactions};
-use crate::handles::{CloseError, CloseReport, CreateError, RecordStream};
+use crate::handles::{CloseError, CloseReport, CreateError, Offsets, RecordStream};
 use crate::partition::{AppendError, Appended, Read, ReadAnswer};
 
 /// Blocks the current thread until a future of this crate resolves. Meanwhile it runs the thread's
@@ -180,10 +180,32 @@ impl Partition {
         wait(self.0.read(read))
     }
 
-    /// Iterates over the records from `from` to the stable offset.
+    /// Returns the record at `offset`, if readers see one there.
+    ///
+    /// # Errors
+    ///
+    /// As for [`crate::Partition::get`].
+    pub fn get(&self, offset: Offset) -> Result<Option<StoredRecord>, ReadError> {
+        wait(self.0.get(offset))
+    }
+
+    /// Returns the last record that readers see.
+    ///
+    /// # Errors
+    ///
+    /// As for [`crate::Partition::last`].
+    pub fn last(&self) -> Result<Option<StoredRecord>, ReadError> {
+        wait(self.0.last())
+    }
+
+    /// Iterates over the records of a range, or from an offset to the stable offset. It reaches
+    /// that end, or fails.
     #[must_use]
-    pub fn records(&self, from: Offset) -> Records {
-        Records(self.0.reader(from).into_records())
+    pub fn records(&self, offsets: impl Into<Offsets>) -> Records {
+        Records(match offsets.into() {
+            Offsets { start, end: None } => self.0.reader(start).into_records(),
+            range => self.0.records(range),
+        })
     }
 
     /// Iterates over the records from `from` on, and waits for more until the partition is closed.

@@ -50,7 +50,8 @@
 //! | compress batches (features `lz4`, `zstd`) | [`RecordBatch::compressed`] |
 //! | retry without duplicates | [`Partition::append`] with a [`Producer`] |
 //! | append without a copy | [`Partition::reserve`] |
-//! | read, or follow the tail | [`Partition::records`], [`Reader`], [`Partition::read`] |
+//! | look up one record | [`Partition::get`], [`Partition::last`] |
+//! | read a range, or follow the tail | [`Partition::records`], [`Reader`], [`Partition::read`] |
 //! | read or follow many partitions | [`Subscription`] |
 //! | seek by time | [`Partition::offset_at`], [`Partition::offset_at_timestamp`] |
 //! | delete old records | [`Partition::trim`], [`Partition::set`] |
@@ -97,8 +98,8 @@ mod shard;
 #[doc(inline)]
 pub use crate::handles::{
     ARENA_BYTES_MIN, Append, AppendMany, AppendQueue, Appender, Delivery, Engine, EngineBuilder,
-    EngineConfig, IoChoice, MappedSegment, OwnershipEvent, OwnershipEvents, Partition, Reader,
-    RecordStream, Reservation, SHARDS_MAX, ShardIndex, Subscription, shard_of,
+    EngineConfig, IoChoice, MappedSegment, Offsets, OwnershipEvent, OwnershipEvents, Partition,
+    Reader, RecordStream, Reservation, SHARDS_MAX, ShardIndex, Subscription, shard_of,
 };
 #[doc(inline)]
 pub use crate::partition::{

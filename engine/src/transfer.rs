@@ -209,7 +209,7 @@ async fn read_with_marks(
     bytes_max: usize,
 ) -> Result<Exported, ReadError> {
     let before = partition.compaction().await?;
-    let read = partition.try_read(Read { bytes_max, ..Read::from(from) }).await?;
+    let read = partition.read_stored(Read { bytes_max, ..Read::from(from) }).await?;
     let after = partition.compaction().await?;
     Ok(Exported {
         batches: read.batches,

@@ -85,7 +85,7 @@ fn keyed_records_are_read_without_a_copy() {
     let batch = stored(&keyed());
 
     assert_is_keyed(&batch);
-    let record = batch.stored_records().unwrap().nth(1).unwrap();
+    let (_, record) = batch.full_records().unwrap().nth(1).unwrap();
     assert!(batch.bytes().as_ptr_range().contains(&record.key().unwrap().as_ptr()));
     assert_eq!(batch.record_bytes(Offset(41)).unwrap(), "v");
 }

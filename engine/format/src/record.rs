@@ -207,6 +207,13 @@ impl<'a> Record<'a> {
         })
     }
 
+    fn encoded_headers(&self) -> &'a [u8] {
+        let HeaderList::Encoded(headers) = self.headers else {
+            unreachable!("a decoded record has encoded headers")
+        };
+        headers
+    }
+
     /// Returns whether the headers of a decoded record can all be read.
     pub(crate) fn has_valid_headers(&self) -> bool {
         match self.headers {
@@ -256,8 +263,7 @@ impl<'a> Iterator for Headers<'a> {
     }
 }
 
-/// A record of the log with its offset. It shares the memory of its batch, so copy what you keep
-/// for long.
+/// A record of the log with its offset.
 #[derive(Clone, Debug)]
 pub struct StoredRecord {
     offset: Offset,
@@ -275,16 +281,28 @@ impl StoredRecord {
         (offset, record): (Offset, Record<'_>),
         append_time: WallTime,
     ) -> StoredRecord {
-        let HeaderList::Encoded(headers) = record.headers else {
-            unreachable!("a decoded record has encoded headers")
-        };
         StoredRecord {
             offset,
             append_time,
             timestamp: record.timestamp,
             key: record.key.map(|key| payload.slice_ref(key)),
-            headers: payload.slice_ref(headers),
+            headers: payload.slice_ref(record.encoded_headers()),
             value: payload.slice_ref(record.value),
+        }
+    }
+
+    /// Copies a decoded `record`.
+    pub(crate) fn copy(
+        (offset, record): (Offset, Record<'_>),
+        append_time: WallTime,
+    ) -> StoredRecord {
+        StoredRecord {
+            offset,
+            append_time,
+            timestamp: record.timestamp,
+            key: record.key.map(Bytes::copy_from_slice),
+            headers: Bytes::copy_from_slice(record.encoded_headers()),
+            value: Bytes::copy_from_slice(record.value),
         }
     }
 

@@ -16,10 +16,18 @@ use crate::id::{Epoch, Offset};
 use crate::transaction::Role;
 
 /// One batch of the log. `Clone` increments a reference count and does not copy the bytes.
+///
+/// The iterators of a batch that was read start at the requested offset. Its other methods describe
+/// the whole batch.
+///
+/// A batch usually points into its shard's memory. It keeps the shard from reusing that memory, and
+/// a forked child cannot access it. To keep a batch, take a [copy](Self::copied).
 #[derive(Clone, Debug)]
 pub struct StoredBatch {
     bytes: Bytes,
     header: BatchHeader,
+    /// How many of its offsets lie before the one at which the iterators start.
+    skipped: u32,
     /// For a compressed batch, its payload once a caller has asked for records.
     decompressed: Option<Arc<OnceLock<Result<Bytes, BatchError>>>>,
 }
@@ -43,6 +51,7 @@ impl StoredBatch {
     /// # Errors
     ///
     /// [`FormatError`]: the header is invalid, or the payload is truncated.
+    #[doc(hidden)]
     pub fn decode_trusted(bytes: &Bytes) -> Result<StoredBatch, FormatError> {
         let header = BatchHeader::decode(bytes)?;
         let needed = header.total_bytes();
@@ -59,7 +68,7 @@ impl StoredBatch {
     pub fn from_checked(bytes: Bytes, header: BatchHeader) -> StoredBatch {
         assert!(bytes.len() == header.total_bytes());
         let is_compressed = encoding_of(&bytes).compression != Compression::None;
-        StoredBatch { bytes, header, decompressed: is_compressed.then(Arc::default) }
+        StoredBatch { bytes, header, skipped: 0, decompressed: is_compressed.then(Arc::default) }
     }
 
     /// Verifies the payload's checksum, for a batch that was read without verification.
@@ -84,6 +93,20 @@ impl StoredBatch {
         StoredBatch { bytes: Bytes::copy_from_slice(&self.bytes), ..self.clone() }
     }
 
+    /// Makes the iterators start at `offset`, or at the first record if that is later. An opaque
+    /// batch stays one value.
+    pub fn start_at(&mut self, offset: Offset) {
+        let skipped = offset.0.saturating_sub(self.base_offset().0);
+        let is_opaque = self.encoding().layout == RecordLayout::Opaque;
+        self.skipped = if is_opaque { 0 } else { u32::try_from(skipped).unwrap_or(u32::MAX) };
+    }
+
+    /// Returns the batch with iterators that start at its first record.
+    #[must_use]
+    pub fn whole(&self) -> StoredBatch {
+        StoredBatch { skipped: 0, ..self.clone() }
+    }
+
     /// Returns the decoded header.
     #[must_use]
     #[doc(hidden)]
@@ -93,6 +116,7 @@ impl StoredBatch {
 
     /// Returns whether this is an epoch's marker, which has no records.
     #[must_use]
+    #[doc(hidden)]
     pub fn is_marker(&self) -> bool {
         self.header.kind == BatchKind::Marker
     }
@@ -172,8 +196,8 @@ impl StoredBatch {
 
     /// Iterates over the values of the records with their offsets. An opaque batch is one value.
     ///
-    /// It yields nothing if the batch cannot be decompressed. If the log may have compressed
-    /// batches, use [`full_records`](Self::full_records), which reports that.
+    /// A read fails if this build lacks a batch's codec. A batch from any other source then yields
+    /// nothing, and [`full_records`](Self::full_records) reports why.
     #[must_use]
     pub fn iter(&self) -> Records<'_> {
         Records(self.records_of(self.uncompressed().unwrap_or_default()))
@@ -187,17 +211,6 @@ impl StoredBatch {
     /// [`BatchError`]: this build lacks the codec, or an unverified payload is corrupt.
     pub fn full_records(&self) -> Result<FullRecords<'_>, BatchError> {
         Ok(self.records_of(self.uncompressed()?))
-    }
-
-    /// Like [`full_records`](Self::full_records), but each record can outlive the batch.
-    ///
-    /// # Errors
-    ///
-    /// As for [`full_records`](Self::full_records).
-    pub fn stored_records(&self) -> Result<impl Iterator<Item = StoredRecord>, BatchError> {
-        let owner = self.owner()?;
-        let time = self.append_time();
-        Ok(self.full_records()?.map(move |record| StoredRecord::share(owner, record, time)))
     }
 
     /// Returns the value at `offset` without copying it, or `None` if the offset is outside the
@@ -227,15 +240,19 @@ impl StoredBatch {
     #[inline]
     fn records_of<'a>(&self, payload: &'a [u8]) -> FullRecords<'a> {
         let records = PayloadRecords::new(payload, self.encoding().layout, self.records());
-        FullRecords {
+        let mut records = FullRecords {
             end: Offset(self.base_offset().0 + u64::from(records.left)),
             records,
             client_time: self.client_time(),
+        };
+        if self.skipped > 0 {
+            records.skip_below(Offset(self.base_offset().0.saturating_add(self.skipped.into())));
         }
+        records
     }
 }
 
-/// Like [`StoredBatch::stored_records`], but the iterator owns its batch.
+/// Iterates over all records of a batch that it owns. Each record shares the batch's memory.
 #[derive(Clone, Debug)]
 pub struct OwnedRecords {
     batch: StoredBatch,
@@ -271,6 +288,25 @@ impl OwnedRecords {
         }
     }
 
+    /// Returns the next record with bytes of its own.
+    pub fn next_copy(&mut self) -> Option<StoredRecord> {
+        self.next_as(|_, record, append_time| StoredRecord::copy(record, append_time))
+    }
+
+    fn next_as(
+        &mut self,
+        keep: impl FnOnce(&Bytes, (Offset, Record<'_>), WallTime) -> StoredRecord,
+    ) -> Option<StoredRecord> {
+        let batch = &self.batch;
+        let (record, next) = self.decode(self.next)?;
+        let offset = Offset(batch.base_offset().0 + u64::from(next.index - 1));
+        let owner = batch.owner().expect("`new` has decompressed the batch");
+        let record = (offset, record.or_timestamp(batch.client_time()));
+        let record = keep(owner, record, batch.append_time());
+        self.next = next;
+        Some(record)
+    }
+
     /// Iterates over the places of the remaining records.
     pub fn places(&self) -> impl Iterator<Item = RecordPlace> {
         let mut place = self.next;
@@ -298,14 +334,7 @@ impl Iterator for OwnedRecords {
     type Item = StoredRecord;
 
     fn next(&mut self) -> Option<StoredRecord> {
-        let batch = &self.batch;
-        let (record, next) = self.decode(self.next)?;
-        let offset = Offset(batch.base_offset().0 + u64::from(next.index - 1));
-        let owner = batch.owner().expect("`new` has decompressed the batch");
-        let record = (offset, record.or_timestamp(batch.client_time()));
-        let record = StoredRecord::share(owner, record, batch.append_time());
-        self.next = next;
-        Some(record)
+        self.next_as(StoredRecord::share)
     }
 
     fn nth(&mut self, skipped: usize) -> Option<StoredRecord> {
@@ -349,6 +378,16 @@ pub struct FullRecords<'a> {
     records: PayloadRecords<'a>,
     end: Offset,
     client_time: WallTime,
+}
+
+impl FullRecords<'_> {
+    #[cold]
+    fn skip_below(&mut self, start: Offset) {
+        let mut ahead = self.clone();
+        while ahead.next().is_some_and(|(offset, _)| offset < start) {
+            *self = ahead.clone();
+        }
+    }
 }
 
 impl<'a> Iterator for FullRecords<'a> {

@@ -253,8 +253,13 @@ impl FeedHandle {
             None => {}
         }
         let read_bytes = result.as_ref().ok().and_then(Batches::bytes_before_hiding);
-        let (end, answer) = match result {
-            Ok(batches) => (batches.end(), batches.decode(self.engine.config.verify_payloads)),
+        let decoded = result.and_then(|batches| {
+            let end = batches.end();
+            let answer = batches.decode(self.engine.config.verify_payloads);
+            Ok((end, answer.map(|answer| answer.iterable_from(from)).transpose()?))
+        });
+        let (end, answer) = match decoded {
+            Ok(decoded) => decoded,
             Err(error) => {
                 self.entries[key] = None;
                 return Some(Delivery { token, result: Err(error), aborted_bytes: 0 });

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::TryFutureExt;
 use palisade_engine_format::id::{Epoch, Offset, PartitionId, PartitionName};
 use palisade_engine_format::transaction::{Decision, TransactionId};
-use palisade_engine_format::{DirectoryMode, RecordBatch, WallTime, Watermarks};
+use palisade_engine_format::{DirectoryMode, RecordBatch, StoredRecord, WallTime, Watermarks};
 use palisade_engine_io::clock::Clock;
 use palisade_engine_io::disk::{DiskError, DiskSpace};
 use palisade_engine_io::runtime::Runtime;
@@ -26,7 +26,7 @@ use super::appender::Appender;
 use super::mapped::{MappedSegment, map_failed};
 use super::producers::ProducerStatus;
 use super::reader::Reader;
-use super::record_stream::RecordStream;
+use super::record_stream::{Offsets, RecordStream};
 use super::reservation::Reservation;
 use super::shards::{ShardHandle, ShardIndex};
 use super::state_claims::{IsOpen, StateClaim};
@@ -54,7 +54,7 @@ pub(super) const MAILBOX_RETRY_AFTER: Duration = Duration::from_millis(1);
 /// | task | methods |
 /// |---|---|
 /// | write | [`appender`](Self::appender), [`append`](Self::append), [`append_many`](Self::append_many), [`reserve`](Self::reserve), [`sync`](Self::sync) |
-/// | read | [`records`](Self::records), [`reader`](Self::reader), [`read`](Self::read), [`wait_for`](Self::wait_for) |
+/// | read | [`get`](Self::get), [`last`](Self::last), [`records`](Self::records), [`reader`](Self::reader), [`read`](Self::read), [`wait_for`](Self::wait_for) |
 /// | fence | [`in_epoch`](Self::in_epoch), [`read_confirmed`](Self::read_confirmed) |
 /// | see transactions | [`stable_offset`](Self::stable_offset), [`with_isolation`](Self::with_isolation), [`open_transactions`](Self::open_transactions) |
 /// | search by time | [`Self::offset_at`], [`Self::offset_at_timestamp`] |
@@ -448,8 +448,8 @@ impl Partition {
 
     /// Reads whole committed batches, starting with the one that contains `read.from`.
     ///
-    /// The first batch can start below that offset. [`reader`](Self::reader) is more convenient for
-    /// reading a whole log.
+    /// The iterators of the first batch start at that offset. [`reader`](Self::reader) is more
+    /// convenient for reading a whole log.
     ///
     /// # Errors
     ///
@@ -524,11 +524,22 @@ impl Partition {
         PendingRead { read, mode, answer: self.submit_read(read, mode) }
     }
 
+    /// Like [`try_read`](Self::try_read), for a caller that copies whole batches without decoding
+    /// their records.
+    pub(crate) async fn read_stored(&self, read: Read) -> Result<ReadAnswer, ReadError> {
+        let mode = ReadMode { waits_for_room: false, ..ReadMode::ORDINARY };
+        self.verified(&mut self.start_read(read, mode)).await
+    }
+
     /// Waits for a submitted read. If the future is dropped, the call can be repeated.
     pub(super) async fn finish_read(
         &self,
         pending: &mut PendingRead,
     ) -> Result<ReadAnswer, ReadError> {
+        self.verified(pending).await?.iterable_from(pending.read.from)
+    }
+
+    async fn verified(&self, pending: &mut PendingRead) -> Result<ReadAnswer, ReadError> {
         let read = pending.read;
         // Payload checksums are verified on the caller's thread. On the shard they would delay
         // appends.
@@ -684,8 +695,31 @@ impl Partition {
         self.query(|reply| Query::OffsetAt(time, reply)).await
     }
 
-    /// Returns a stream of the records from exactly `from` on. It waits for new records, and ends
-    /// when the partition is closed. To stop at an offset, use [`Reader::until`].
+    /// Returns the record at `offset`, or `None` if readers see none there: the log does not reach
+    /// that far yet, compaction has removed the record, or the offset is a transaction's gap. An
+    /// opaque batch is the record of all its offsets.
+    ///
+    /// # Errors
+    ///
+    /// [`ReadError::BelowLogStart`] if the record was trimmed, or another error of a read.
+    pub async fn get(&self, offset: Offset) -> Result<Option<StoredRecord>, ReadError> {
+        super::lookup::get(self, offset).await
+    }
+
+    /// Returns the last record that readers see, or `None` if the log has none.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`ReadError`], as a read does.
+    pub async fn last(&self) -> Result<Option<StoredRecord>, ReadError> {
+        super::lookup::last(self).await
+    }
+
+    /// Returns a stream of single records, each with bytes of its own.
+    ///
+    /// - From an offset, it waits for new records, and ends when the partition is closed.
+    /// - With a range, it ends at the range's end, or fails. It does not wait: if the log ends
+    ///   earlier, the last item is [`ReadError::BeyondEnd`].
     ///
     /// # Examples
     ///
@@ -700,13 +734,23 @@ impl Partition {
     /// orders.append(RecordBatch::single(b"tea")?, AppendOptions::default()).await?;
     /// assert_eq!(records.next().await.ok_or("the stream has ended")??.value(), "tea");
     ///
+    /// let mut replay = orders.records(Offset(0)..orders.stable_offset());
+    /// while let Some(record) = replay.next().await {
+    ///     assert_eq!(record?.value(), "tea");
+    /// }
+    ///
     /// engine.close().await?;
     /// assert!(records.next().await.is_none());
     /// # Ok(())
     /// # }
     /// ```
-    pub fn records(&self, from: Offset) -> RecordStream {
-        self.reader(from).tailing().into_records()
+    pub fn records(&self, offsets: impl Into<Offsets>) -> RecordStream {
+        let Offsets { start, end } = offsets.into();
+        let reader = self.reader(start);
+        match end {
+            Some(end) => reader.until(end).into_records(),
+            None => reader.tailing().into_records(),
+        }
     }
 
     /// Returns a [`Reader`] that yields batches in order, starting with the one that contains
@@ -718,8 +762,7 @@ impl Partition {
 
     /// Deletes the records below `to`, and returns the new log start.
     ///
-    /// Disk space is freed in whole segments. Reads return whole batches, so if `to` lies inside a
-    /// batch, a read from `to` also returns that batch's earlier records.
+    /// Disk space is freed in whole segments.
     ///
     /// # Errors
     ///
@@ -898,6 +941,14 @@ impl Partition {
     /// Returns [`ReadError::Closed`].
     pub async fn compaction(&self) -> Result<CompactionStatus, ReadError> {
         self.query(Query::Compaction).await
+    }
+
+    /// Returns the offset at which this handle's reads end.
+    pub(super) fn visible_end(&self) -> Offset {
+        match self.isolation {
+            Isolation::Stable => self.stable_offset(),
+            Isolation::Raw => self.watermarks().committed,
+        }
     }
 
     pub(crate) fn watch_truncations(&self) -> crate::partition::TruncationWatch {

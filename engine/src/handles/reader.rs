@@ -15,7 +15,8 @@ use crate::partition::{Read, ReadAnswer, ReadMode, TruncationWatch, Verification
 /// The size of each read that the reader submits.
 const READ_BYTES: usize = 1 << 20;
 
-/// The size of the first read of a search, which often needs only one batch.
+/// The size of the first read of a search, which often needs only one batch. A reader with an end
+/// expects records of at most this size.
 const PROBE_BYTES: usize = 4 << 10;
 
 /// Whether the reader maps closed segments, and the current map.
@@ -153,11 +154,15 @@ impl Reader {
     }
 
     /// Makes the reader stop at `end`, even if compaction has removed the records just below it. A
-    /// [`tailing`](Self::tailing) reader waits until the log has reached `end`.
+    /// [`tailing`](Self::tailing) reader waits until the log has reached `end`. Any other fails with
+    /// [`ReadError::BeyondEnd`] if the log ends earlier.
     ///
     /// The last batch may go beyond `end`, but a [stream of records](Self::into_records) does not.
     #[must_use]
     pub fn until(mut self, end: Offset) -> Reader {
+        let count = usize::try_from(end.0.saturating_sub(self.next_offset().0));
+        let bytes = count.map_or(READ_BYTES, |count| count.saturating_mul(PROBE_BYTES));
+        self.read_bytes = bytes.clamp(PROBE_BYTES, READ_BYTES);
         self.end = Some(end);
         self
     }
@@ -177,6 +182,10 @@ impl Reader {
         let from = self.next_offset();
         let end = self.end.unwrap_or(Offset(u64::MAX));
         RecordStream::new(self, from..end)
+    }
+
+    pub(super) fn is_endless(&self) -> bool {
+        self.wait == Wait::Forever && self.end.is_none()
     }
 
     /// Returns the offset of the next record that the reader will return.
@@ -211,7 +220,7 @@ impl Reader {
     }
 
     /// Returns the next batch, or `None` at the end of the committed log unless the reader is
-    /// [`tailing`](Reader::tailing). The first batch may start below the requested offset.
+    /// [`tailing`](Reader::tailing). The iterators of the first batch start at the requested offset.
     ///
     /// An error does not move the reader; call [`seek`](Reader::seek) to continue elsewhere.
     /// [`ReadError::Truncated`] is repeated until then. [`ReadError::Closed`] is returned once, and
@@ -241,13 +250,16 @@ impl Reader {
                 Ok(answer)
                     if answer.batches.is_empty() && answer.next_offset == self.next_offset =>
                 {
-                    return None;
+                    let committed = self.next_offset;
+                    return self.end.map(|from| Err(ReadError::BeyondEnd { from, committed }));
                 }
                 Ok(answer) => {
                     self.next_offset = answer.next_offset;
-                    let has_more = answer.next_offset < answer.watermarks.committed;
+                    let committed = answer.watermarks.committed;
+                    let has_more =
+                        answer.next_offset < self.end.map_or(committed, |end| end.min(committed));
                     if self.read_bytes < READ_BYTES {
-                        self.read_bytes *= 4;
+                        self.read_bytes = READ_BYTES.min(4 * self.read_bytes);
                     } else if has_more && !answer.batches.is_empty() && !self.has_map() {
                         self.pending =
                             Some(self.partition.start_read(self.next_read(), ReadMode::ORDINARY));
@@ -332,7 +344,7 @@ impl Reader {
         *unmappable_until = Offset::ZERO;
         let (batches, next_offset) = mapped.read(from, READ_BYTES)?;
         let watermarks = self.partition.watermarks();
-        Ok(Some(ReadAnswer { batches, next_offset, watermarks }))
+        ReadAnswer { batches, next_offset, watermarks }.iterable_from(from).map(Some)
     }
 
     fn next_read(&self) -> Read {

@@ -1,6 +1,6 @@
 //! A stream of single records from an exact offset.
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
@@ -11,11 +11,38 @@ use palisade_engine_store::ReadError;
 
 use super::reader::Reader;
 
+/// The records that [`Partition::records`](super::Partition::records) reads. An [`Offset`] and a
+/// range of offsets convert into it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Offsets {
+    pub(crate) start: Offset,
+    pub(crate) end: Option<Offset>,
+}
+
+impl From<Offset> for Offsets {
+    fn from(start: Offset) -> Offsets {
+        Offsets { start, end: None }
+    }
+}
+
+impl From<Range<Offset>> for Offsets {
+    fn from(range: Range<Offset>) -> Offsets {
+        Offsets { start: range.start, end: Some(range.end) }
+    }
+}
+
+impl From<RangeInclusive<Offset>> for Offsets {
+    fn from(range: RangeInclusive<Offset>) -> Offsets {
+        Offsets::from(*range.start()..Offset(range.end().0.saturating_add(1)))
+    }
+}
+
 /// A [`Stream`] of a partition's committed records, from [`Partition::records`] or
 /// [`Reader::into_records`].
 ///
-/// It ends when the partition is closed or deleted, and after an error. To continue after an error,
-/// start a new stream. An opaque batch is one item, at the batch's first offset.
+/// A stream that has an end reaches it, or fails. Only one that follows the tail without an end
+/// stops quietly when the partition is closed. A stream ends after an error; to continue, start a
+/// new one. An opaque batch is one item, at the batch's first offset.
 ///
 /// [`Partition::records`]: super::Partition::records
 #[must_use = "a stream reads nothing unless it is polled"]
@@ -35,16 +62,18 @@ enum Item {
 impl RecordStream {
     pub(super) fn new(reader: Reader, offsets: Range<Offset>) -> RecordStream {
         let from = offsets.start;
+        let is_endless = reader.is_endless();
         let batches = stream::unfold(Some(reader), move |reader| async move {
             let mut reader = reader?;
             let batch = reader.next().await;
             let reached = Ok(Item::Reached(reader.next_offset()));
-            let last = match batch.map(|batch| records_from(batch?, from)) {
+            let last = match batch.map(|batch| items_from(batch?, from)) {
                 Some(Ok(records)) => {
                     let items = records.map(Ok).chain([reached]);
                     return Some((stream::iter(items).left_stream(), Some(reader)));
                 }
-                None | Some(Err(ReadError::Closed)) => reached,
+                None => reached,
+                Some(Err(ReadError::Closed)) if is_endless => reached,
                 Some(Err(error)) => Err(error),
             };
             Some((stream::iter([last]).right_stream(), None))
@@ -69,18 +98,25 @@ impl RecordStream {
     }
 }
 
-/// Decodes each record only when it is returned, because a decoded record can take many times the
-/// memory of a stored one.
-fn records_from(batch: StoredBatch, from: Offset) -> Result<impl Iterator<Item = Item>, ReadError> {
+/// Returns the records of a batch from `from` on. An opaque batch stays whole.
+pub(super) fn records_from(batch: StoredBatch, from: Offset) -> Result<OwnedRecords, ReadError> {
     let offsets = batch.base_offset()..batch.next_offset();
-    let end = offsets.end;
     let is_opaque = batch.encoding().layout == RecordLayout::Opaque;
     let mut records =
         OwnedRecords::new(batch).map_err(|source| ReadError::Undecodable { offsets, source })?;
     if !is_opaque {
         records.skip_below(from);
     }
-    Ok(records.map(move |record| {
+    Ok(records)
+}
+
+/// Decodes each record only when it is returned, because a decoded record can take many times the
+/// memory of a stored one.
+fn items_from(batch: StoredBatch, from: Offset) -> Result<impl Iterator<Item = Item>, ReadError> {
+    let end = batch.next_offset();
+    let is_opaque = batch.encoding().layout == RecordLayout::Opaque;
+    let mut records = records_from(batch, from)?;
+    Ok(std::iter::from_fn(move || records.next_copy()).map(move |record| {
         let next = if is_opaque { end } else { Offset(record.offset().0 + 1) };
         Item::Record(record, next)
     }))

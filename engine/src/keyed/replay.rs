@@ -85,6 +85,10 @@ impl Replay {
                     self.gap = Some(error.clone().into());
                     reader.seek(offsets.end.max(Offset(reader.next_offset().0 + 1)));
                 }
+                // State is never compressed, so these are a queue's records.
+                Err(ReadError::Undecodable { offsets, .. }) if self.purpose == Purpose::Queue => {
+                    reader.seek(offsets.end);
+                }
                 Err(error) => return Err(error.into()),
             }
         }

@@ -37,8 +37,8 @@ pub(crate) fn batch(input: &[u8]) {
     let Ok(stored) = StoredBatch::decode_trusted(&bytes) else { return };
     black_box((stored.descriptor().is_ok(), stored.next_offset(), stored.iter().count()));
     black_box(stored.record_bytes(stored.base_offset()));
-    for record in stored.stored_records().into_iter().flatten() {
-        black_box((record.offset(), record.timestamp(), record.headers().count()));
+    for (offset, record) in stored.full_records().into_iter().flatten() {
+        black_box((offset, record.timestamp(), record.headers().count()));
     }
     let payload = bytes.slice(BATCH_HEADER_BYTES..);
     let encoding = stored.encoding();

@@ -82,5 +82,5 @@ pub(super) fn digests_of(batch: &StoredBatch) -> Vec<Bytes> {
     if batch.encoding().layout == RecordLayout::Opaque {
         return vec![digest(&Record::new(&batch.payload())); batch.records() as usize];
     }
-    batch.stored_records().expect("it decodes").map(|it| digest(&it.as_record())).collect()
+    batch.whole().full_records().expect("it decodes").map(|(_, record)| digest(&record)).collect()
 }

@@ -64,6 +64,11 @@ pub(super) async fn probe(log: &Partition, batches: &[StoredBatch], random: &mut
     let record = log.records(from).next().await.expect("the log is open").expect("it reads");
     let index = usize::try_from(from.0 - rest[0].base_offset().0).expect("batches are short");
     assert_eq!(digest(&record.as_record()), digests_of(&rest[0])[index], "the record at {from}");
+    let single = log.get(from).await.expect("it reads").expect("the offset has a record");
+    assert_eq!((single.offset(), single.value()), (record.offset(), record.value()));
+    let last = log.last().await.expect("it reads").expect("the log has records");
+    let digests = digests_of(batches.last().expect("the log has records"));
+    assert_eq!(Some(&digest(&last.as_record())), digests.last(), "the last record");
     assert_eq!(log.wait_for(from).await.expect("it is committed").committed, end);
 
     let first = |is_wanted: &dyn Fn(&StoredBatch) -> bool| {
@@ -77,8 +82,8 @@ pub(super) async fn probe(log: &Partition, batches: &[StoredBatch], random: &mut
     assert_eq!(epoch_end.map(|it| it.end_offset), Some(first(&|batch| batch.epoch() > epoch)));
 
     let timestamp = WallTime(random.u64(1..1000));
-    let mut records = batches.iter().flat_map(|it| it.stored_records().expect("it decodes"));
-    let expected = records.find(|it| it.offset() >= start && it.timestamp() >= timestamp);
+    let mut records = batches.iter().flat_map(|it| it.full_records().expect("it decodes"));
+    let expected = records.find(|(at, record)| *at >= start && record.timestamp() >= timestamp);
     let at_timestamp = log.offset_at_timestamp(timestamp).await.expect("the search succeeds");
-    assert_eq!(at_timestamp, expected.map(|it| it.offset()), "the offset at {timestamp:?}");
+    assert_eq!(at_timestamp, expected.map(|(at, _)| at), "the offset at {timestamp:?}");
 }

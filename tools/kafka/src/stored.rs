@@ -28,7 +28,8 @@ pub(crate) fn as_kafka(stored: &StoredBatch) -> Result<Option<(u64, Bytes)>, Err
         _ => base,
     };
     let offsets = stored.base_offset()..stored.next_offset();
-    let records = stored.full_records();
+    let whole = stored.whole();
+    let records = whole.full_records();
     let records = records.map_err(|source| read_failed(ReadError::Undecodable { offsets, source }));
     let mut builder = BatchBuilder::default();
     for (offset, record) in records? {

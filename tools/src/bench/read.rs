@@ -99,23 +99,10 @@ pub(crate) fn scanner<'a>(
 
 /// Appends `count` copies of `batch`, waiting for all of them.
 pub(crate) fn fill(partition: &Partition, batch: &RecordBatch, count: u64) -> anyhow::Result<()> {
-    let appends = futures_util::stream::iter(0..count).map(|_| append_retrying(partition, batch));
-    let filled = block_on(appends.buffer_unordered(FILL_IN_FLIGHT).try_collect::<Vec<()>>());
+    let appends = futures_util::stream::iter(0..count)
+        .map(|_| partition.append(batch.clone(), AppendOptions::default()));
+    let filled = block_on(appends.buffer_unordered(FILL_IN_FLIGHT).try_collect::<Vec<_>>());
     filled.map(drop).context("filling the log")
-}
-
-/// Appends one of the batches that fill a log.
-pub(super) async fn append_retrying(
-    partition: &Partition,
-    batch: &RecordBatch,
-) -> Result<(), AppendError> {
-    loop {
-        match partition.append(batch.clone(), AppendOptions::default()).await {
-            // Only these appends are in flight and they will complete, so retry at once.
-            Err(AppendError::Busy { .. }) => {}
-            result => return result.map(drop),
-        }
-    }
 }
 
 /// Returns how many reads of this engine have gone to the disk.

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use palisade_engine_format::id::{Epoch, Offset};
 use palisade_engine_format::transaction::Aborts;
-use palisade_engine_format::{StoredBatch, Watermarks};
-use palisade_engine_store::{PayloadCheck, ReadBound, StoredRead};
+use palisade_engine_format::{BatchError, Compression, StoredBatch, Watermarks};
+use palisade_engine_store::{PayloadCheck, ReadBound, ReadError, StoredRead};
 
 /// What a read does when it starts at the end that its [`Isolation`] sets, where there are no
 /// records to return yet. A read that waits may also start at any record that is appended.
@@ -149,7 +149,7 @@ pub struct EpochEnd {
 /// The result of a read: committed batches in order, without gaps.
 #[derive(Clone, Debug)]
 pub struct ReadAnswer {
-    /// Whole batches. The first may start below the requested offset.
+    /// Whole batches. The iterators of the first one start at the requested offset.
     ///
     /// They are zero-copy slices of the log's memory until readers pin
     /// [`ShardLimits::lent_percent_max`](palisade_engine_store::ShardLimits::lent_percent_max) of
@@ -160,6 +160,31 @@ pub struct ReadAnswer {
     /// The partition's watermarks when the read completed. If an open transaction held the read
     /// back, `committed` is where the read had to end.
     pub watermarks: Watermarks,
+}
+
+impl ReadAnswer {
+    /// Makes the iterators of the batches yield exactly the records from `from` on. The answer ends
+    /// before a batch whose codec this build lacks, or fails if that is the first.
+    pub(crate) fn iterable_from(mut self, from: Offset) -> Result<ReadAnswer, ReadError> {
+        if let Some(first) = self.batches.first_mut() {
+            first.start_at(from);
+        }
+        if Compression::Lz4.is_available() && Compression::Zstd.is_available() {
+            return Ok(self);
+        }
+        let lacks_codec = |batch: &StoredBatch| !batch.encoding().compression.is_available();
+        let Some(index) = self.batches.iter().position(lacks_codec) else { return Ok(self) };
+        let batch = &self.batches[index];
+        let offsets = batch.base_offset()..batch.next_offset();
+        if index == 0 {
+            let compression = batch.encoding().compression;
+            let source = BatchError::CompressionUnavailable { compression };
+            return Err(ReadError::Undecodable { offsets, source });
+        }
+        self.next_offset = offsets.start;
+        self.batches.truncate(index);
+        Ok(self)
+    }
 }
 
 /// A shard's reply to a read. The caller's thread decodes the batches, and verifies their payloads.

@@ -167,6 +167,7 @@ fn values_of(batch: &StoredBatch) -> Result<(Bytes, u32), DataError> {
         return Err(DataError::Malformed { reason });
     }
     let mut plain = RecordBatch::builder();
+    let batch = batch.whole();
     let mut records = batch.full_records().map_err(batch_refused)?;
     records.try_for_each(|(_, record)| plain.push(record.value())).map_err(batch_refused)?;
     let plain = plain.finish();
