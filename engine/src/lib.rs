@@ -60,7 +60,7 @@
 //! | hand records to competing consumers | [`queue`] |
 //! | work without an async runtime | [`blocking`] |
 //! | serve another protocol | [`RecordBatch::opaque`], [`Sequences`], [`io::ByteStream`] |
-//! | follow changes of ownership | [`Engine::ownership_events`], [`Partition::read_fenced`] |
+//! | follow changes of ownership | [`Engine::ownership_events`], [`Partition::in_epoch`] |
 //! | handle errors | [`error`] |
 //! | export metrics | [`status`] |
 //! | replicate and fence partitions under a coordinator | [`cluster`] |

@@ -21,9 +21,7 @@ use std::time::Duration;
 use palisade_engine::io::disk::Disk;
 use palisade_engine::io::transport::{Connection, Listener, Transport};
 use palisade_engine::io::{ByteStream, Environment, ShardMain};
-use palisade_engine::{
-    AppendOptions, Engine, Epoch, Offset, OwnershipEvent, Partition, Read, RecordBatch, ShardIndex,
-};
+use palisade_engine::{AppendOptions, Engine, Offset, Partition, Read, RecordBatch, ShardIndex};
 use palisade_sidecar::admin::{AdminAnswer, AdminClient, CreateStreamRequest};
 use palisade_sidecar::{NodeAgent, NodeConfig, NodeOptions, Routes, Timings, Voter, VoterConfig};
 use tokio::sync::oneshot;
@@ -108,8 +106,8 @@ struct Server {
     ended: oneshot::Sender<Result<(), Error>>,
 }
 
-/// The log and its epoch, while this node owns it.
-type Owned = Rc<RefCell<Option<(Partition, Epoch)>>>;
+/// The log, while this node owns it. The handle is bound to that epoch.
+type Owned = Rc<RefCell<Option<Partition>>>;
 
 impl ShardMain for Server {
     async fn run<D: Disk, T: Transport>(self, environment: Environment<D, T>) {
@@ -120,13 +118,10 @@ impl ShardMain for Server {
             println!("listening on {}", self.address);
             loop {
                 tokio::select! {
-                    event = events.next() => *owned.borrow_mut() = match event {
-                        Some(OwnershipEvent::Gained { partition, epoch }) => {
-                            self.engine.partition(&partition).map(|log| (log.in_epoch(epoch), epoch))
-                        }
-                        Some(_) => None,
-                        None => return Ok(()),
-                    },
+                    event = events.next() => {
+                        let Some(event) = event else { return Ok(()) };
+                        *owned.borrow_mut() = event.handle(&self.engine);
+                    }
                     connection = listener.accept() => {
                         let client = serve(connection?, owned.clone(), self.routes.clone());
                         environment.runtime.spawn(Box::pin(async {
@@ -146,7 +141,7 @@ async fn serve(connection: impl Connection, owned: Owned, routes: Routes) -> Res
     while let Some(line) = stream.read_until(b'\n', LINE_BYTES_MAX).await? {
         let log = owned.borrow().clone();
         let reply = match log {
-            Some((log, epoch)) => answer(line.trim_ascii_end(), &log, epoch).await,
+            Some(log) => answer(line.trim_ascii_end(), &log).await,
             None => redirect(&routes),
         };
         let reply = reply.unwrap_or_else(|error| format!("ERR {error}\n").into_bytes());
@@ -161,17 +156,17 @@ fn redirect(routes: &Routes) -> Result<Vec<u8>, Error> {
     Ok(format!("MOVED {}\n", address.ok_or("the log has no owner; try again")?).into_bytes())
 }
 
-/// The engine fences both calls, so an owner that was replaced cannot acknowledge a record.
-async fn answer(line: &[u8], log: &Partition, epoch: Epoch) -> Result<Vec<u8>, Error> {
+/// The engine fences both calls, so an owner that was replaced neither acknowledges nor serves.
+async fn answer(line: &[u8], log: &Partition) -> Result<Vec<u8>, Error> {
     if let Some(text) = line.strip_prefix(b"PUT ") {
         let appended = log.append(RecordBatch::single(text)?, AppendOptions::default()).await?;
         return Ok(format!("OK {}\n", appended.base_offset).into_bytes());
     }
     let offset = line.strip_prefix(b"GET ").ok_or("expected PUT text or GET offset")?;
     let from = Offset(std::str::from_utf8(offset)?.parse()?);
-    let read = log.read_confirmed(epoch, Read::from(from)).await?;
+    let read = log.read(Read::from(from)).await?;
     let mut reply = format!("OK {}\n", read.next_offset.0 - from.0).into_bytes();
-    for (_, record) in read.batches.iter().flatten().filter(|(offset, _)| *offset >= from) {
+    for (_, record) in read.batches.iter().flatten() {
         reply.extend_from_slice(record);
         reply.push(b'\n');
     }

@@ -102,15 +102,15 @@ async fn every_subscriber_sees_an_epoch_begin_and_end_and_reads_are_fenced_by_it
     assert_eq!(next(&mut late).await, gained);
     log.append(RecordBatch::single(b"tea").unwrap(), AppendOptions::default()).await.unwrap();
     let read = Read::from(Offset(0));
-    assert_eq!(log.read_fenced(epoch, read).await.unwrap().next_offset, Offset(1));
-    assert!(matches!(follower.read_fenced(epoch, read).await, Err(ReadError::NotOwner)));
+    assert_eq!(log.read_confirmed(epoch, read).await.unwrap().next_offset, Offset(1));
+    assert!(matches!(follower.read_confirmed(epoch, read).await, Err(ReadError::NotOwner)));
 
     engines[owner].gate().revoke(partition, epoch).await.unwrap();
 
     for events in [&mut early[owner], &mut late] {
         assert_eq!(next(events).await, OwnershipEvent::Lost { partition, epoch });
     }
-    assert!(matches!(log.read_fenced(epoch, read).await, Err(ReadError::NotOwner)));
+    assert!(matches!(log.read_confirmed(epoch, read).await, Err(ReadError::NotOwner)));
     assert_eq!(log.read(read).await.unwrap().next_offset, Offset(1));
     cluster.stop().await;
     while timeout(TIMEOUT, late.next()).await.unwrap().is_some() {}
@@ -125,7 +125,12 @@ async fn sole_replica_reports_its_epoch_and_serves_fenced_reads() {
     cluster.create("s", 1, Policy::ServeSettled).await;
 
     let OwnershipEvent::Gained { partition, epoch } = next(&mut events).await else { panic!() };
-    engine.partition(&partition).unwrap().read_fenced(epoch, Read::from(Offset(0))).await.unwrap();
+    engine
+        .partition(&partition)
+        .unwrap()
+        .read_confirmed(epoch, Read::from(Offset(0)))
+        .await
+        .unwrap();
     engine.gate().revoke(partition, epoch).await.unwrap();
     assert_eq!(next(&mut events).await, OwnershipEvent::Lost { partition, epoch });
     cluster.stop().await;

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use palisade_engine_format::id::{Offset, PartitionId};
+use palisade_engine_format::id::{Epoch, Offset, PartitionId};
 use palisade_engine_io::prefetch::prefetch;
 use palisade_engine_store::{PayloadCheck, ReadError};
 use tokio::sync::mpsc;
@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use super::OpenEngine;
 use super::partition::Partition;
 use super::shards::ShardHandle;
-use crate::partition::{ReadAnswer, ShardTruncationWatch};
+use crate::partition::{ReadAnswer, ShardTruncationWatch, SharedStatus};
 use crate::shard::Request;
 use crate::shard::feed_link::{Answer, Batches, Command, CursorId, FeedLink, Response, Start};
 
@@ -36,6 +36,8 @@ struct Entry {
     /// Its offset follows the deliveries.
     start: Start,
     partition: PartitionId,
+    /// The epoch to which the partition's handle is bound, if any.
+    fence: Option<Box<(Epoch, Arc<SharedStatus>)>>,
     /// The lowest truncation since its last answer.
     truncated_to: Option<Offset>,
     /// The index of its last delivery, in this response or an earlier one.
@@ -107,6 +109,9 @@ impl FeedHandle {
             generation: 0,
             start,
             partition: partition.id(),
+            fence: partition
+                .fence()
+                .map(|epoch| Box::new((epoch, partition.record.status.clone()))),
             truncated_to: None,
             delivered_at: usize::MAX,
         });
@@ -251,6 +256,9 @@ impl FeedHandle {
                 return None;
             }
             None => {}
+        }
+        if entry.fence.as_deref().is_some_and(|(epoch, status)| status.served() != Some(*epoch)) {
+            result = Err(ReadError::NotOwner);
         }
         let read_bytes = result.as_ref().ok().and_then(Batches::bytes_before_hiding);
         let decoded = result.and_then(|batches| {

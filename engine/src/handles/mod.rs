@@ -456,7 +456,7 @@ impl Engine {
             engine: self.shared.clone(),
             sequences: Sequences::default(),
             append_time_max: AppendTerms::NOW,
-            append_epoch: Epoch::NONE,
+            bound_epoch: Epoch::NONE,
             transaction: None,
             isolation: Isolation::default(),
         }

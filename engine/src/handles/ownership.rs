@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use palisade_engine_format::id::{Epoch, PartitionId};
 
-use super::Engine;
+use super::{Engine, Partition};
 use crate::partition::OwnershipInbox;
 
 /// A change in the partitions that this node serves as their owner.
@@ -14,9 +14,9 @@ use crate::partition::OwnershipInbox;
 pub enum OwnershipEvent {
     /// The node accepts appends for the partition, and can read all that earlier owners committed.
     Gained {
-        /// The partition; see [`Engine::partition`].
+        /// The partition; see [`handle`](Self::handle).
         partition: PartitionId,
-        /// The epoch, for [`Partition::read_fenced`](super::Partition::read_fenced).
+        /// The epoch in which the node owns it.
         epoch: Epoch,
     },
     /// The epoch has ended. Discard the state that you built from the partition.
@@ -28,11 +28,21 @@ pub enum OwnershipEvent {
     },
 }
 
+impl OwnershipEvent {
+    /// After `Gained`, returns a handle that is [bound](Partition::in_epoch) to the epoch. Serve
+    /// the partition through it. Returns `None` after `Lost`, or if the partition was deleted.
+    #[must_use]
+    pub fn handle(&self, engine: &Engine) -> Option<Partition> {
+        let OwnershipEvent::Gained { partition, epoch } = self else { return None };
+        Some(engine.partition(partition)?.in_epoch(*epoch))
+    }
+}
+
 /// One subscription to [`OwnershipEvent`]s, from [`Engine::ownership_events`].
 ///
 /// For each partition, `Gained` and `Lost` alternate. A subscriber that falls behind skips the
-/// epochs that began and ended meanwhile. An event is only a notice: the engine fences appends and
-/// fenced reads at once, whether or not the event has been received.
+/// epochs that began and ended meanwhile. An event is only a notice: the engine fences the
+/// calls of a bound handle at once, whether or not the event has been received.
 #[derive(Debug)]
 pub struct OwnershipEvents {
     inbox: Arc<OwnershipInbox>,

@@ -36,7 +36,7 @@ use crate::partition::{
     UncheckedAnswer, Verification, Wait,
 };
 use crate::partition::{CompactionStatus, Isolation, OpenTransaction};
-use crate::shard::{Change, PartitionRecord, Query, Request, Sent, Slot};
+use crate::shard::{Caller, Change, PartitionRecord, Query, Request, Sent, Slot};
 
 /// How long a caller should wait after finding the mailbox full: a few loop iterations of a busy
 /// shard.
@@ -55,7 +55,7 @@ pub(super) const MAILBOX_RETRY_AFTER: Duration = Duration::from_millis(1);
 /// |---|---|
 /// | write | [`appender`](Self::appender), [`append`](Self::append), [`append_many`](Self::append_many), [`reserve`](Self::reserve), [`sync`](Self::sync) |
 /// | read | [`get`](Self::get), [`last`](Self::last), [`records`](Self::records), [`reader`](Self::reader), [`read`](Self::read), [`wait_for`](Self::wait_for) |
-/// | fence | [`in_epoch`](Self::in_epoch), [`read_confirmed`](Self::read_confirmed) |
+/// | fence | [`in_epoch`](Self::in_epoch) |
 /// | see transactions | [`stable_offset`](Self::stable_offset), [`with_isolation`](Self::with_isolation), [`open_transactions`](Self::open_transactions) |
 /// | search by time | [`Self::offset_at`], [`Self::offset_at_timestamp`] |
 /// | find where an epoch ends | [`epoch_end`](Self::epoch_end) |
@@ -70,8 +70,8 @@ pub struct Partition {
     pub(super) engine: Arc<OpenEngine>,
     pub(super) sequences: Sequences,
     pub(super) append_time_max: WallTime,
-    /// [`Epoch::NONE`] allows every epoch.
-    pub(super) append_epoch: Epoch,
+    /// The only epoch in which the calls succeed. [`Epoch::NONE`] allows every epoch.
+    pub(super) bound_epoch: Epoch,
     pub(super) transaction: Option<TransactionTerms>,
     pub(super) isolation: Isolation,
 }
@@ -165,12 +165,18 @@ impl Partition {
         Partition { isolation, ..self }
     }
 
-    /// Returns a handle that appends only while this node owns the partition in `epoch`. That
-    /// includes its appenders and reservations.
+    /// Returns a handle whose calls succeed only while this node owns the partition in `epoch`. That
+    /// covers appends, [`sync`](Self::sync), changes, reads and searches, and the appenders, readers
+    /// and subscriptions that are made from it. [`OwnershipEvent::handle`] returns such a handle.
     ///
-    /// Use it when a batch depends on state that you have built in that epoch. An ordinary handle
-    /// would append the batch after this node had lost the partition and got it back. This one
-    /// fails with [`AppendError::Fenced`].
+    /// An ordinary handle works again after this node has lost the partition and got it back. This
+    /// one fails with `Fenced` or `NotOwner`, so a broker can keep state for as long as it works.
+    ///
+    /// Its reads are *confirmed*, whatever their [`Freshness`] says: an ack quorum confirms `epoch`,
+    /// so they cover every record that any owner had acknowledged before the call. A subscription
+    /// follows the tail, and checks only that this node knows of no later epoch.
+    ///
+    /// [`OwnershipEvent::handle`]: crate::OwnershipEvent::handle
     ///
     /// # Panics
     ///
@@ -178,7 +184,7 @@ impl Partition {
     #[must_use]
     pub fn in_epoch(self, epoch: Epoch) -> Partition {
         assert!(epoch != Epoch::NONE, "nobody owns a partition in `Epoch::NONE`");
-        Partition { append_epoch: epoch, ..self }
+        Partition { bound_epoch: epoch, ..self }
     }
 
     /// Returns an [`Appender`], which keeps many batches in flight and in order.
@@ -195,7 +201,8 @@ impl Partition {
     /// Fails like a committed append. The records may then be lost.
     pub fn sync(&self) -> impl Future<Output = Result<Offset, AppendError>> + use<> {
         let (reply, answer) = self.shard.appends.pair();
-        self.shard.send(Request::Sync { slot: self.slot, reply: AppendReply::new(reply) });
+        let reply = AppendReply::new(reply);
+        self.shard.send(Request::Sync { slot: self.slot, epoch: self.bound_epoch, reply });
         async { Ok(Append::waiting(answer).await?.base_offset) }
     }
 
@@ -392,7 +399,7 @@ impl Partition {
             options,
             sequences: self.sequences,
             append_time_max: self.append_time_max,
-            epoch: self.append_epoch,
+            epoch: self.bound_epoch,
             transaction: self.transaction,
         };
         Request::Append { slot: self.slot, batch, terms, reply }
@@ -493,34 +500,32 @@ impl Partition {
         self.finish_read(&mut self.start_read(read, mode)).await
     }
 
-    /// Like [`read`](Self::read), but only while this node owns the partition in `epoch`.
-    ///
-    /// The check is local, and is repeated before the read returns. An owner that is cut off learns
-    /// of its successor late, unless the policy is `fail-closed`. To rule that out, use
-    /// [`read_confirmed`](Self::read_confirmed).
+    /// Makes one [`read`](Self::read) as a handle [in `epoch`](Self::in_epoch) would.
     ///
     /// # Errors
     ///
-    /// [`ReadError::NotOwner`] or [`ReadError::LeaseExpired`], and those of [`read`](Self::read).
-    pub async fn read_fenced(&self, epoch: Epoch, read: Read) -> Result<ReadAnswer, ReadError> {
+    /// [`ReadError::NotOwner`], [`ReadError::NotConfirmed`], and those of [`read`](Self::read).
+    pub async fn read_confirmed(&self, epoch: Epoch, read: Read) -> Result<ReadAnswer, ReadError> {
+        self.read_as_owner(epoch, Read { freshness: Freshness::Latest, ..read }).await
+    }
+
+    /// Reads only while this node owns the partition in `epoch`, with the freshness of `read`.
+    pub(crate) async fn read_as_owner(
+        &self,
+        epoch: Epoch,
+        read: Read,
+    ) -> Result<ReadAnswer, ReadError> {
         let mode = ReadMode { fence: Some(epoch), ..ReadMode::ORDINARY };
         self.finish_read(&mut self.start_read(read, mode)).await
     }
 
-    /// Like [`read_fenced`](Self::read_fenced), but also has the other replicas confirm `epoch`,
-    /// whatever `read.freshness` says. The answer thus covers every record that any owner had
-    /// acknowledged before the call.
-    ///
-    /// # Errors
-    ///
-    /// [`ReadError::NotConfirmed`], and those of [`read_fenced`](Self::read_fenced).
-    pub async fn read_confirmed(&self, epoch: Epoch, read: Read) -> Result<ReadAnswer, ReadError> {
-        self.read_fenced(epoch, Read { freshness: Freshness::Latest, ..read }).await
-    }
-
     /// Submits a read without waiting for it.
-    pub(super) fn start_read(&self, read: Read, mode: ReadMode) -> PendingRead {
-        let mode = ReadMode { isolation: self.isolation, ..mode };
+    pub(super) fn start_read(&self, mut read: Read, mode: ReadMode) -> PendingRead {
+        let mode =
+            ReadMode { isolation: self.isolation, fence: mode.fence.or(self.fence()), ..mode };
+        if self.fence().is_some() {
+            read.freshness = Freshness::Latest;
+        }
         PendingRead { read, mode, answer: self.submit_read(read, mode) }
     }
 
@@ -598,7 +603,23 @@ impl Partition {
         self.query(|reply| Query::Map(offset, reply)).await
     }
 
+    /// Returns the epoch to which the handle is bound, if any.
+    pub(super) fn fence(&self) -> Option<Epoch> {
+        Some(self.bound_epoch).filter(|epoch| *epoch != Epoch::NONE)
+    }
+
+    /// Asks the shard, within the handle's epoch.
     pub(super) async fn query<T>(
+        &self,
+        query: impl FnOnce(oneshot::Sender<Result<T, ReadError>>) -> Query,
+    ) -> Result<T, ReadError> {
+        let Some(epoch) = self.fence() else { return self.ask(query).await };
+        self.ask(|reply| Query::Confirm(epoch, reply)).await?;
+        let answer = self.ask(query).await?;
+        if self.serving_epoch() == Some(epoch) { Ok(answer) } else { Err(ReadError::NotOwner) }
+    }
+
+    async fn ask<T>(
         &self,
         query: impl FnOnce(oneshot::Sender<Result<T, ReadError>>) -> Query,
     ) -> Result<T, ReadError> {
@@ -930,7 +951,7 @@ impl Partition {
     /// See [`CompactionError`].
     pub fn compact(&self) -> impl Future<Output = Result<Offset, CompactionError>> + use<> {
         let (reply, answer) = oneshot::channel();
-        self.shard.send(Request::Compact { slot: self.slot, reply });
+        self.shard.send(Request::Compact { slot: self.slot, caller: self.caller(), reply });
         async { answer.await.unwrap_or(Err(ChangeError::Closed.into())) }
     }
 
@@ -1017,9 +1038,13 @@ impl Partition {
         self.shard.send(Request::Spawn(self.engine.environment.runtime_task(main)));
     }
 
+    fn caller(&self) -> Caller {
+        Caller { epoch: self.bound_epoch }
+    }
+
     fn change(&self, change: Change) -> impl Future<Output = Result<Offset, ChangeError>> + use<> {
         let (reply, answer) = oneshot::channel();
-        self.shard.send(Request::Change { slot: self.slot, change, reply });
+        self.shard.send(Request::Change { slot: self.slot, change, caller: self.caller(), reply });
         async { answer.await.unwrap_or(Err(ChangeError::Closed)) }
     }
 }

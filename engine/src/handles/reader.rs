@@ -111,10 +111,12 @@ impl Reader {
 
     /// Makes the reader memory-map closed segments. The thread that calls [`next`](Self::next) then
     /// blocks on page faults. See [`MappedSegment`] for the costs and risks. A partition that has
-    /// had transactions is read without maps.
+    /// had transactions is read without maps, and so is a handle that is bound to an epoch.
     #[must_use]
     pub fn mapping_closed(mut self) -> Reader {
-        self.maps = Maps::On { mapped: None, unmappable_until: Offset::ZERO };
+        if self.partition.fence().is_none() {
+            self.maps = Maps::On { mapped: None, unmappable_until: Offset::ZERO };
+        }
         self
     }
 

@@ -29,9 +29,9 @@ impl Ticket {
         if partition.has_open_state() {
             return Err(AppendError::HoldsState);
         }
-        let named = partition.append_epoch;
+        let named = partition.bound_epoch;
         let (epoch, generation) = ask(partition, |reply| Query::Ticket(named, reply)).await?;
-        Ok(Ticket { partition: Partition { append_epoch: epoch, ..partition.clone() }, generation })
+        Ok(Ticket { partition: Partition { bound_epoch: epoch, ..partition.clone() }, generation })
     }
 
     /// Returns whether the partition would still take a batch of this transaction. A broker asks
@@ -41,7 +41,7 @@ impl Ticket {
         let terms = TransactionTerms::Data { number: id.number, ticket: self.generation };
         let is_taken = ask(partition, |reply| Query::TakesData(terms, id.producer, reply)).await;
         matches!(is_taken, Ok(true))
-            && [Some(Epoch::NONE), partition.epoch()].contains(&Some(partition.append_epoch))
+            && [Some(Epoch::NONE), partition.epoch()].contains(&Some(partition.bound_epoch))
     }
 
     /// Returns a handle whose appends belong to the transaction `number` of their
@@ -72,16 +72,16 @@ pub(super) async fn end(
         }
     }
     let terms = TransactionTerms::End { producer: id.producer, number: id.number, decision };
-    append(partition, control_batch(Bytes::new()), terms, partition.append_epoch).await
+    append(partition, control_batch(Bytes::new()), terms, partition.bound_epoch).await
 }
 
 async fn append(
     partition: &Partition,
     batch: RecordBatch,
     terms: TransactionTerms,
-    append_epoch: Epoch,
+    bound_epoch: Epoch,
 ) -> Result<Appended, AppendError> {
-    let partition = Partition { transaction: Some(terms), append_epoch, ..partition.clone() };
+    let partition = Partition { transaction: Some(terms), bound_epoch, ..partition.clone() };
     partition.append(batch, AppendOptions::default()).await
 }
 

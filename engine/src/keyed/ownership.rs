@@ -125,7 +125,7 @@ impl Ownership {
     async fn read_fenced(&self, freshness: Freshness) -> Result<(), StateError> {
         let end = Read::from(self.partition.watermarks().committed);
         let read = Read { bytes_max: 1, freshness, ..end };
-        as_confirmation(self.partition.read_fenced(self.epoch, read).await)
+        as_confirmation(self.partition.read_as_owner(self.epoch, read).await)
     }
 }
 

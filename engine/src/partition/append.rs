@@ -574,11 +574,12 @@ impl PartitionLog {
         }
     }
 
-    /// Acknowledges an append of no records at the log end, once that end is committed.
-    pub(crate) fn sync(self: &Rc<Self>, reply: AppendReply) {
+    /// Acknowledges an append of no records at the log end, once that end is committed. `bound` is
+    /// the epoch of the caller's handle, if any.
+    pub(crate) fn sync(self: &Rc<Self>, bound: Epoch, reply: AppendReply) {
         let mut state = self.state.borrow_mut();
         let watermarks = state.sequencer.watermarks();
-        let epoch = match self.epoch_to_sync(&state) {
+        let epoch = match self.epoch_to_sync(&state, bound) {
             Ok(epoch) => epoch,
             Err(error) => return reply.send(Err(error)),
         };
@@ -598,14 +599,15 @@ impl PartitionLog {
         self.stored.schedule_submit();
     }
 
-    fn epoch_to_sync(&self, state: &LogState) -> Result<Epoch, AppendError> {
+    fn epoch_to_sync(&self, state: &LogState, bound: Epoch) -> Result<Epoch, AppendError> {
         self.stored.lifecycle().check_open()?;
         let watermarks = state.sequencer.watermarks();
         // A standalone log has no epoch before its first append.
-        if self.context.is_standalone() && watermarks.committed == watermarks.log_end {
+        let is_committed = watermarks.committed == watermarks.log_end;
+        if self.context.is_standalone() && is_committed && bound == Epoch::NONE {
             Ok(state.sequencer.durable_point().epoch)
         } else {
-            self.check_gate(state)
+            check_epoch(bound, self.check_gate(state)?)
         }
     }
 

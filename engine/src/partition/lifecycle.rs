@@ -144,6 +144,21 @@ impl PartitionLog {
         }
     }
 
+    /// Fails unless this node owns the partition in the epoch to which a caller's handle is bound.
+    /// [`Epoch::NONE`] stands for a handle that is not bound.
+    pub(crate) fn check_bound(&self, bound: Epoch) -> Result<(), ChangeError> {
+        if bound == Epoch::NONE {
+            return Ok(());
+        }
+        let state = self.state.borrow();
+        self.check_change(&state)?;
+        match (self.status.owned(), state.fence.promised()) {
+            (Some(owned), _) if owned == bound => Ok(()),
+            (_, promised) if promised > bound => Err(ChangeError::Fenced { promised }),
+            _ => Err(ChangeError::NotOwner),
+        }
+    }
+
     /// Durably changes the settings and returns the log end. Existing segments keep their size, and
     /// the new retention limits apply from the next retention pass. No epoch is needed, because no
     /// record changes.

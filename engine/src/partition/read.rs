@@ -185,6 +185,14 @@ impl PartitionLog {
         if is_served { Ok(()) } else { Err(ReadError::NotOwner) }
     }
 
+    /// Resolves once this node is confirmed to own the partition in `epoch`.
+    pub(crate) async fn confirm_epoch(self: &Rc<Self>, epoch: Epoch) -> Result<(), ReadError> {
+        let mode = ReadMode { fence: Some(epoch), ..ReadMode::ORDINARY };
+        self.check_fence(mode)?;
+        self.confirm_ownership().await?;
+        self.check_fence(mode)
+    }
+
     async fn read_until_served(
         self: &Rc<Self>,
         read: Read,

@@ -33,8 +33,12 @@ const POLL_PAUSE_MAX: Duration = Duration::from_millis(500);
 
 impl PartitionLog {
     /// Drops the records below `to` and returns the new log start. Segments entirely below it are
-    /// deleted once the checkpoint is durable.
-    pub(crate) async fn trim(self: &Rc<Self>, to: Offset) -> Result<Offset, ChangeError> {
+    /// deleted once the checkpoint is durable. `bound` is the epoch of the caller's handle, if any.
+    pub(crate) async fn trim(
+        self: &Rc<Self>,
+        to: Offset,
+        bound: Epoch,
+    ) -> Result<Offset, ChangeError> {
         let is_standalone = self.context.is_standalone();
         if !is_standalone {
             // Later appends go ahead while this trim waits, and must not bring `to` into range.
@@ -42,6 +46,7 @@ impl PartitionLog {
             self.state.borrow().check_trim(to)?;
         }
         let change = self.stored.change().await;
+        self.check_bound(bound)?;
         let Watermarks { committed, log_end, .. } = self.state.borrow().sequencer.watermarks();
         if is_standalone && committed < to && to <= log_end {
             // The caller has not waited for its earlier appends.

@@ -123,9 +123,15 @@ impl ProducerSearch {
 }
 
 impl PartitionLog {
-    /// Durably drops the records from `to` on. Returns the new log end.
-    pub(crate) async fn truncate(self: &Rc<Self>, to: Offset) -> Result<Offset, ChangeError> {
+    /// Durably drops the records from `to` on. Returns the new log end. `bound` is the epoch of the
+    /// caller's handle, if any.
+    pub(crate) async fn truncate(
+        self: &Rc<Self>,
+        to: Offset,
+        bound: Epoch,
+    ) -> Result<Offset, ChangeError> {
         let change = self.stored.change().await;
+        self.check_bound(bound)?;
         self.check_truncation(to)?;
         let drained = change.drain_journal().await?;
         self.check_truncation(to)?;

@@ -30,5 +30,5 @@ pub(crate) use query::Query;
 pub(crate) use record::{PartitionRecord, Slot};
 pub(crate) use report::ShardReport;
 pub use report::{CloseError, CreateError, PartitionOpened};
-pub(crate) use request::{Change, OnOpened, PromiseAnswer, Request, Task};
+pub(crate) use request::{Caller, Change, OnOpened, PromiseAnswer, Request, Task};
 pub(crate) use shard::{Shard, ShardOpened, ShardSetup, shard_of};

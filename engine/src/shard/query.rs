@@ -29,6 +29,7 @@ pub(crate) enum Query {
     WaitFor(Offset, Isolation, Reply<Watermarks, ReadError>),
     EpochEnd(Epoch, Reply<Option<EpochEnd>, ReadError>),
     Bounds(Freshness, Reply<LogBounds, ReadError>),
+    Confirm(Epoch, Reply<(), ReadError>),
     Settings(Reply<PartitionSettings, ReadError>),
     Compaction(Reply<CompactionStatus, ReadError>),
     UsableSpace(Reply<(Arc<Path>, DiskSpace), ReadError>),
@@ -67,6 +68,9 @@ impl Shard {
             Query::EpochEnd(epoch, reply) => drop(reply.send(log.epoch_end(epoch))),
             Query::Bounds(freshness, reply) => {
                 self.answer(reply, async move { log.bounds(freshness).await });
+            }
+            Query::Confirm(epoch, reply) => {
+                self.answer(reply, async move { log.confirm_epoch(epoch).await });
             }
             Query::Settings(reply) => drop(reply.send(log.settings())),
             Query::Compaction(reply) => drop(reply.send(Compactor(log).status())),

@@ -47,6 +47,13 @@ pub(crate) enum Change {
     Close,
 }
 
+/// What the handle that asks for a change may do.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Caller {
+    /// The only epoch in which the change may take effect, or `Epoch::NONE` for any.
+    pub(crate) epoch: Epoch,
+}
+
 /// Builds a task on the shard's thread, given the shard's `Environment` as [`Any`].
 pub(crate) type Task = Box<dyn FnOnce(&dyn Any) -> LocalFuture<()> + Send>;
 
@@ -83,6 +90,8 @@ pub(crate) enum Request {
     Appends(Vec<Request>),
     Sync {
         slot: Slot,
+        /// The only epoch in which the call may take effect, or `Epoch::NONE` for any.
+        epoch: Epoch,
         reply: AppendReply,
     },
     Reserve {
@@ -103,10 +112,12 @@ pub(crate) enum Request {
     Change {
         slot: Slot,
         change: Change,
+        caller: Caller,
         reply: Reply<Offset, ChangeError>,
     },
     Compact {
         slot: Slot,
+        caller: Caller,
         reply: Reply<Offset, CompactionError>,
     },
     Create {

@@ -36,7 +36,7 @@ use super::local::{LocalShard, Registration, ShardKey};
 use super::mailbox::Mailbox;
 use super::record::{PartitionRecord, Slot};
 use super::report::{PartitionOpened, ShardReport};
-use super::request::{Change, OnDeleted, Reply, Request};
+use super::request::{Caller, Change, OnDeleted, Reply, Request};
 use super::watchdog::Watchdog;
 use crate::partition::connections::Connections;
 use crate::partition::{
@@ -585,13 +585,13 @@ impl Shard {
                 Some(log) => log.read(read, mode, reply),
                 None => drop(reply.send(Err(ReadError::Closed))),
             },
-            Request::Sync { slot, reply } => match self.log(slot) {
+            Request::Sync { slot, epoch, reply } => match self.log(slot) {
                 Some(log) if log.has_queued() => self.in_turn(slot, |turn| async move {
                     log.queue_emptied().await;
-                    log.sync(reply);
+                    log.sync(epoch, reply);
                     turn.end();
                 }),
-                Some(log) => log.sync(reply),
+                Some(log) => log.sync(epoch, reply),
                 None => reply.send(Err(AppendError::Closed)),
             },
             Request::Query { slot, query } => self.query(slot, query),
@@ -600,17 +600,26 @@ impl Shard {
         }
     }
 
-    fn compact(self: Rc<Self>, slot: Slot, reply: Reply<Offset, CompactionError>) {
+    fn compact(self: Rc<Self>, slot: Slot, caller: Caller, reply: Reply<Offset, CompactionError>) {
         let Some(log) = self.log(slot) else { return };
         self.in_turn(slot, |turn| async move {
             log.queue_emptied().await;
             // A pass takes long, and appends go on beside it.
-            let compactor = Compactor(log);
-            drop(reply.send(turn.end_once_started(compactor.compact_now()).await));
+            let compact = async {
+                log.check_bound(caller.epoch)?;
+                Compactor(log).compact_now().await
+            };
+            drop(reply.send(turn.end_once_started(compact).await));
         });
     }
 
-    fn change_log(self: Rc<Self>, slot: Slot, change: Change, reply: Reply<Offset, ChangeError>) {
+    fn change_log(
+        self: Rc<Self>,
+        slot: Slot,
+        change: Change,
+        caller: Caller,
+        reply: Reply<Offset, ChangeError>,
+    ) {
         let Some(log) = self.log(slot) else { return };
         // The partition must not stall while a deletion waits for other machines.
         let is_replicated = !self.context.is_standalone()
@@ -621,7 +630,7 @@ impl Shard {
             } else {
                 log.queue_emptied().await;
             }
-            let change = apply_change(log, change);
+            let change = apply_change(log, change, caller);
             let changed = if is_replicated {
                 turn.end_once_started(change).await
             } else {
@@ -651,8 +660,10 @@ impl Shard {
     /// Handles a request that is neither an append nor a read.
     fn change(self: Rc<Self>, request: Request) {
         match request {
-            Request::Change { slot, change, reply } => self.change_log(slot, change, reply),
-            Request::Compact { slot, reply } => self.compact(slot, reply),
+            Request::Change { slot, change, caller, reply } => {
+                self.change_log(slot, change, caller, reply)
+            }
+            Request::Compact { slot, caller, reply } => self.compact(slot, caller, reply),
             Request::Grant { slot, grant, reply } => {
                 self.start(reply, GrantError::Closed, slot, move |log| async move {
                     log.grant(*grant).await
@@ -776,10 +787,15 @@ impl CallTurn {
     }
 }
 
-async fn apply_change(log: Rc<PartitionLog>, change: Change) -> Result<Offset, ChangeError> {
+async fn apply_change(
+    log: Rc<PartitionLog>,
+    change: Change,
+    caller: Caller,
+) -> Result<Offset, ChangeError> {
+    log.check_bound(caller.epoch)?;
     match change {
-        Change::Trim(to) => log.trim(to).await,
-        Change::Truncate(to) => log.truncate(to).await,
+        Change::Trim(to) => log.trim(to, caller.epoch).await,
+        Change::Truncate(to) => log.truncate(to, caller.epoch).await,
         Change::Roll => log.roll().await,
         Change::ApplyRetention => log.apply_retention().await,
         Change::Alter(settings) => log.alter(|_| settings).await,

@@ -78,7 +78,7 @@ fn owner_that_is_cut_off_refuses_a_confirmed_read_and_cannot_tell_the_outcome_of
         cluster.ready(1, self_elect(&cluster, 1).await.unwrap().epoch).await;
         append_all(&cluster.replica(1), 5..10).await;
 
-        assert_eq!(old.read_fenced(epoch, from).await.unwrap().next_offset, Offset(5));
+        assert_eq!(old.read(from).await.unwrap().next_offset, Offset(5));
         let confirmed = old.read_confirmed(epoch, from).await;
         assert!(matches!(confirmed, Err(ReadError::NotConfirmed { .. })), "{confirmed:?}");
         cluster.isolate(0, false);

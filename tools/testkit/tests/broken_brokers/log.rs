@@ -178,7 +178,7 @@ impl BrokenLog {
     pub(super) async fn get(&self, from: u64) -> Result<Vec<String>, Error> {
         let memory = &self.memory;
         let local = Read::from(Offset(from));
-        let Some((log, epoch)) = self.owned() else {
+        let Some((log, _)) = self.owned() else {
             let serves = self.mistake == Mistake::ReadsAtFollower
                 || (self.mistake == Mistake::ChecksOwnershipPerStream
                     && !self.engine.owned("lines").is_empty());
@@ -194,7 +194,7 @@ impl BrokenLog {
             _ => false,
         };
         if is_trusted {
-            return Ok(read(&log.read_fenced(epoch, local).await?, from));
+            return Ok(read(&log.read(local).await?, from));
         }
         let in_flight = memory.in_flight.borrow().clone();
         let watermarks = log.watermarks();
