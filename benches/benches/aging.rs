@@ -19,7 +19,7 @@ use futures_util::future::try_join_all;
 use futures_util::{StreamExt, stream};
 use palisade_benches::executor::block_on;
 use palisade_benches::figure::{Goal, Relation};
-use palisade_benches::load::{append_alone, batch_of, create_partitions, settle};
+use palisade_benches::load::{append_alone, batch_of, create_partitions, settle, tuned_engine};
 use palisade_benches::machine::{BusyTime, resident_kib};
 use palisade_benches::ratio::{
     Comparison, RatioTable, is_measuring, is_trial, is_wanted, rounds, scaled,
@@ -49,7 +49,7 @@ fn row(work: String, unit: &'static str, beside: &'static str, goal: Option<Goal
 }
 
 fn open(scratch: &Scratch, limits: ShardLimits) -> Engine {
-    Engine::builder(scratch.join("log")).shards(1).limits(limits).open().expect("the engine opens")
+    tuned_engine(scratch.join("log")).limits(limits).open().expect("the engine opens")
 }
 
 struct Store {

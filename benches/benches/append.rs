@@ -19,7 +19,7 @@ use palisade_benches::disk_load::write_through_disk;
 use palisade_benches::figure::{Goal, Relation};
 use palisade_benches::load::{
     AppendWork, Caller, OpenLog, append_alone, append_many, append_many_as, append_reserved,
-    batch_filling, batch_of,
+    batch_filling, batch_of, tuned_engine,
 };
 use palisade_benches::placement::Placed;
 use palisade_benches::ratio::{
@@ -366,7 +366,7 @@ fn compare_over_rolls(table: &mut RatioTable, scratch: &Scratch, raw: &mut Raw) 
         case.name = name;
         let directory = scratch.join(directory);
         let limits = ShardLimits { recycled_bytes_max, ..ShardLimits::default() };
-        let engine = Engine::builder(&directory).shards(1).limits(limits).open();
+        let engine = tuned_engine(&directory).limits(limits).open();
         let engine = engine.unwrap_or_else(|error| panic!("{}: {error}", directory.display()));
         let log = OpenLog::first_partition_of(engine, &directory);
         // The first round allocates the segments that later rounds recycle.

@@ -19,6 +19,7 @@ use palisade_benches::executor::block_on;
 use palisade_benches::figure::{Goal, Relation};
 use palisade_benches::load::{
     AppendWork, Caller, OpenLog, append_across, append_many, batch_of, create_partitions, settle,
+    tuned_engine,
 };
 use palisade_benches::machine::BusyTime;
 use palisade_benches::ratio::{
@@ -85,7 +86,7 @@ struct Shards<'a> {
 impl<'a> Shards<'a> {
     fn open(scratch: &Scratch, load: &'a Load, shards: usize) -> Shards<'a> {
         let directory = scratch.join(&format!("{shards}-shards"));
-        let engine = Engine::builder(&directory).shards(shards).open().expect("a new engine");
+        let engine = tuned_engine(&directory).shards(shards).open().expect("a new engine");
         let partitions = create_partitions(&engine, scaled(load.partitions));
         let opened = Shards { load, engine, partitions, directory };
         opened.append(scaled(load.appends_per_round));

@@ -15,7 +15,7 @@ use std::time::Duration;
 use criterion::Criterion;
 use palisade_benches::executor::block_on;
 use palisade_benches::figure::{Goal, Relation};
-use palisade_benches::load::{AppendWork, Caller, OpenLog, append_many, batch_of};
+use palisade_benches::load::{AppendWork, Caller, OpenLog, append_many, batch_of, tuned_engine};
 use palisade_benches::ratio::{Comparison, RatioTable, is_measuring, is_tracking, scaled};
 use palisade_benches::scratch::Scratch;
 use palisade_benches::stopwatch::Stopwatch;
@@ -86,8 +86,7 @@ fn nanoseconds_each(elapsed: Duration, count: u64) -> f64 {
 fn open_under_a_lease(directory: &Path) -> OpenLog {
     let node = NodeId::new(7).expect("a node id");
     let settings = settings();
-    let engine = Engine::builder(directory)
-        .shards(1)
+    let engine = tuned_engine(directory)
         .settings(settings)
         .coordinator(Coordinator { node, cluster: 1 })
         .open();

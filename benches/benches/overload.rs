@@ -23,6 +23,7 @@ use palisade_benches::executor::block_on;
 use palisade_benches::figure::{Goal, Relation, Spread};
 use palisade_benches::load::{
     AppendWork, Caller, OpenLog, append_across, append_many, batch_of, create_partitions,
+    tuned_engine,
 };
 use palisade_benches::machine::BusyTime;
 use palisade_benches::ratio::{
@@ -64,7 +65,7 @@ struct Shard {
 
 impl Shard {
     fn open(directory: &Path, count: u64) -> Shard {
-        let engine = Engine::builder(directory).shards(1).open().expect("the engine opens");
+        let engine = tuned_engine(directory).open().expect("the engine opens");
         let partitions = create_partitions(&engine, count);
         let batch = batch_of(1, 100);
         block_on(append_across(

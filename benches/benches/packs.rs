@@ -14,7 +14,7 @@ use std::time::Duration;
 use palisade_benches::executor::block_on;
 use palisade_benches::figure::{Goal, Relation};
 use palisade_benches::load::{
-    AppendWork, ScanWork, append_across, batch_of, create_partitions, scan, settle,
+    AppendWork, ScanWork, append_across, batch_of, create_partitions, scan, settle, tuned_engine,
 };
 use palisade_benches::machine::{BusyTime, resident_kib};
 use palisade_benches::ratio::{Comparison, RatioTable, is_measuring, is_wanted, scaled};
@@ -36,7 +36,7 @@ const SLOW_BATCHES: u64 = 128;
 const SCANNED: usize = 100;
 
 fn open(directory: &Path) -> Engine {
-    let engine = Engine::builder(directory).shards(1).open();
+    let engine = tuned_engine(directory).open();
     engine.unwrap_or_else(|error| panic!("{}: {error}", directory.display()))
 }
 

@@ -18,6 +18,7 @@ use palisade_benches::executor::block_on;
 use palisade_benches::figure::{Goal, Relation};
 use palisade_benches::load::{
     AppendWork, Caller, OpenLog, append_across, batch_of, create_partitions, on_shard, settle,
+    tuned_engine,
 };
 use palisade_benches::placement::Placed;
 use palisade_benches::ratio::{
@@ -48,7 +49,7 @@ struct Logs {
 
 impl Logs {
     fn open(directory: &Path, partitions: u64) -> Logs {
-        let engine = Engine::builder(directory).shards(1).open();
+        let engine = tuned_engine(directory).open();
         let engine = engine.unwrap_or_else(|error| panic!("{}: {error}", directory.display()));
         let many = create_partitions(&engine, partitions);
         let one = OpenLog::open(&directory.with_extension("one"), PartitionSettings::default());
@@ -153,7 +154,7 @@ fn compare_medium(table: &mut RatioTable, partitions: u64) {
         return;
     }
     let scratch = Scratch::new(env!("CARGO_TARGET_TMPDIR"));
-    let engine = Engine::builder(scratch.join("log")).shards(1).open().expect("a new directory");
+    let engine = tuned_engine(scratch.join("log")).open().expect("a new directory");
     let many = create_partitions(&engine, partitions);
     let batch = batch_of(MEDIUM_RECORDS, 1024);
     let count = scaled(MEDIUM_BATCHES);

@@ -17,6 +17,7 @@ use palisade_benches::executor::block_on;
 use palisade_benches::figure::{Goal, Relation};
 use palisade_benches::load::{
     AppendWork, append_across, append_many, batch_filling, batch_of, create_partitions, settle,
+    tuned_engine,
 };
 use palisade_benches::machine::device_bytes_read;
 use palisade_benches::ratio::{Comparison, RatioTable, is_measuring, is_tracking, scaled};
@@ -48,7 +49,7 @@ fn crash_settings() -> PartitionSettings {
 }
 
 fn open_crashed(directory: &Path) -> Engine {
-    let engine = Engine::builder(directory).shards(1).settings(crash_settings()).open();
+    let engine = tuned_engine(directory).settings(crash_settings()).open();
     engine.unwrap_or_else(|error| panic!("{}: {error}", directory.display()))
 }
 
@@ -167,7 +168,7 @@ fn partitions() -> u64 {
 }
 
 fn open_many(directory: &Path) -> Engine {
-    let engine = Engine::builder(directory).shards(1).open();
+    let engine = tuned_engine(directory).open();
     engine.unwrap_or_else(|error| panic!("{}: {error}", directory.display()))
 }
 

@@ -13,8 +13,8 @@ use futures_util::future::join_all;
 use palisade_engine::error::AppendError;
 use palisade_engine::id::{BLOCK_BYTES, Offset, PartitionName};
 use palisade_engine::{
-    Append, AppendOptions, Engine, Partition, PartitionSettings, Read, RecordBatch, ShardIndex,
-    Wait,
+    Append, AppendOptions, Engine, EngineBuilder, IoChoice, Partition, PartitionSettings, Read,
+    RecordBatch, ShardIndex, Wait,
 };
 use palisade_engine_format::GROUP_HEADER_BYTES;
 
@@ -59,6 +59,14 @@ pub struct OpenLog {
     directory: PathBuf,
 }
 
+/// Returns a builder for an engine as a server runs it: one pinned shard on io_uring, in a process
+/// that may open as many files as the system allows.
+#[must_use]
+pub fn tuned_engine(directory: impl Into<PathBuf>) -> EngineBuilder {
+    palisade_engine::io::raise_open_files();
+    Engine::builder(directory).shards(1).pin_shards(true).io(IoChoice::Uring)
+}
+
 impl OpenLog {
     /// Opens or creates the log in `directory`.
     ///
@@ -67,7 +75,7 @@ impl OpenLog {
     /// If the engine fails to open.
     #[must_use]
     pub fn open(directory: &Path, settings: PartitionSettings) -> OpenLog {
-        let engine = Engine::builder(directory).shards(1).settings(settings).open();
+        let engine = tuned_engine(directory).settings(settings).open();
         let engine = engine.unwrap_or_else(|error| panic!("{}: {error}", directory.display()));
         OpenLog::first_partition_of(engine, directory)
     }

@@ -1,18 +1,19 @@
 //! The engine for programs without an async runtime.
 //!
-//! [`Engine`], [`Partition`] and [`Appender`] wrap their asynchronous namesakes. For any other
-//! call, pass its future to [`wait`]. Every call that waits panics inside a Tokio runtime, and so
-//! on a shard, because it would block other tasks. Inside `spawn_blocking` it is allowed.
+//! [`Engine`], [`Partition`] and [`Appender`] wrap their asynchronous namesakes. The first two also
+//! have all other calls of those, and [`WaitExt`] gives every future a `wait()`. Every call that
+//! waits panics inside a Tokio runtime, and so on a shard, because it would block other tasks.
+//! Inside `spawn_blocking` it is allowed.
 //!
 //! A [`LocalEngine`] has no thread of its own, and is the fastest choice for a single writer.
 //!
 //! ```
-//! use palisade_engine::{AppendOptions, IoChoice, Offset, RecordBatch, blocking};
+//! use palisade_engine::blocking::{Engine, WaitExt};
+//! use palisade_engine::{AppendOptions, Offset, RecordBatch};
 //!
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! let directory = tempfile::tempdir_in(".")?;
-//! let builder = palisade_engine::Engine::builder(directory.path()).shards(1).io(IoChoice::Auto);
-//! let engine = blocking::Engine::from(builder.open()?);
+//! let engine = Engine::open(directory.path())?;
 //! let orders = engine.open_partition(&"orders/0".parse()?)?;
 //!
 //! orders.append(RecordBatch::single(b"tea")?, AppendOptions::default())?;
@@ -20,7 +21,7 @@
 //!     assert_eq!(record?.value(), "tea");
 //! }
 //!
-//! blocking::wait(orders.as_async().roll())?;
+//! orders.roll().wait()?;
 //! engine.close()?;
 //! # Ok(())
 //! # }
@@ -30,17 +31,20 @@ mod local_engine;
 mod thread_loop;
 mod transactions;
 
+use std::ops::Deref;
 use std::rc::Rc;
 
 use palisade_engine_format::id::{Offset, PartitionName};
-use palisade_engine_format::{RecordBatch, StoredRecord, Watermarks};
+use palisade_engine_format::{RecordBatch, StoredRecord};
 use palisade_engine_protocol::AppendOptions;
 use palisade_engine_store::{ChangeError, ReadError};
 
 pub use self::local_engine::LocalEngine;
 use self::thread_loop::ThreadLoop;
 pub use self::transactions::{Transaction, TransactionalProducer, Transactions};
-use crate::handles::{CloseError, CloseReport, CreateError, Offsets, RecordStream};
+use crate::handles::{
+    CloseError, CloseReport, CreateError, EngineConfig, Offsets, OpenError, RecordStream,
+};
 use crate::partition::{AppendError, Appended, Read, ReadAnswer};
 
 /// Blocks the current thread until a future of this crate resolves. Meanwhile it runs the thread's
@@ -55,6 +59,16 @@ pub fn wait<F: Future>(future: F) -> F::Output {
         None => futures_executor::block_on(future),
     }
 }
+
+/// Gives every future the method `wait`.
+pub trait WaitExt: Future + Sized {
+    /// Blocks the current thread until the future resolves; see [`wait`].
+    fn wait(self) -> Self::Output {
+        wait(self)
+    }
+}
+
+impl<F: Future> WaitExt for F {}
 
 /// Like [`wait`], but faster with a [`LocalEngine`].
 fn wait_for_appends<F: Future>(appends: F) -> F::Output {
@@ -82,8 +96,25 @@ impl From<crate::Engine> for Engine {
     }
 }
 
+impl Deref for Engine {
+    type Target = crate::Engine;
+
+    fn deref(&self) -> &crate::Engine {
+        &self.0
+    }
+}
+
 impl Engine {
-    /// Returns the asynchronous handle, which has all other calls.
+    /// Opens the engine on a path or with a configuration.
+    ///
+    /// # Errors
+    ///
+    /// As for [`crate::Engine::open`].
+    pub fn open(config: impl Into<EngineConfig>) -> Result<Engine, OpenError> {
+        crate::Engine::open(config).map(Engine)
+    }
+
+    /// Returns the asynchronous handle.
     #[must_use]
     pub fn as_async(&self) -> &crate::Engine {
         &self.0
@@ -118,17 +149,19 @@ impl From<crate::Partition> for Partition {
     }
 }
 
+impl Deref for Partition {
+    type Target = crate::Partition;
+
+    fn deref(&self) -> &crate::Partition {
+        &self.0
+    }
+}
+
 impl Partition {
-    /// Returns the asynchronous handle, which has all other calls.
+    /// Returns the asynchronous handle.
     #[must_use]
     pub fn as_async(&self) -> &crate::Partition {
         &self.0
-    }
-
-    /// Returns the current watermarks.
-    #[must_use]
-    pub fn watermarks(&self) -> Watermarks {
-        self.0.watermarks()
     }
 
     /// Appends one batch and waits for its acknowledgement. Use an [`Appender`] for throughput.

@@ -10,7 +10,7 @@
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let directory = tempfile::tempdir_in(".")?;
-//! # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+//! # let engine = Engine::open(directory.path())?;
 //! let prices = engine.open_partition(&"prices/0".parse()?).await?;
 //! prices.set(Setting::Compaction(Some(Compaction::default()))).await?;
 //! let mut batch = RecordBatch::builder();

@@ -22,7 +22,7 @@ pub use crate::partition::{AppendError, UnknownReason};
 #[doc(inline)]
 pub use palisade_engine_format::id::NameError;
 #[doc(inline)]
-pub use palisade_engine_format::{BatchError, FormatError, SlotsError, Structure};
+pub use palisade_engine_format::{BatchError, FormatError};
 #[doc(inline)]
 pub use palisade_engine_io::disk::DiskError;
 #[doc(inline)]

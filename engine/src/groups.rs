@@ -6,7 +6,7 @@
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let directory = tempfile::tempdir_in(".")?;
-//! # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+//! # let engine = Engine::open(directory.path())?;
 //! let groups = Groups::open(engine.open_partition(&"orders-groups/0".parse()?).await?).await?;
 //! let first = groups.join("billing", vec![0]).await?;
 //! groups.commit("billing", first.generation, vec![(0, Offset(7))]).await?;

@@ -24,6 +24,9 @@ pub use palisade_engine_io::{
 };
 
 #[doc(inline)]
+pub use palisade_engine_io::probe::raise_open_files;
+
+#[doc(inline)]
 pub use crate::handles::LockedFile;
 #[doc(inline)]
 pub use crate::shard::as_other_thread;

@@ -5,13 +5,12 @@
 //! or at the tail. By default an append is acknowledged only after it has been synced to disk.
 //!
 //! ```
-//! use palisade_engine::{AppendOptions, Engine, IoChoice, Offset, RecordBatch};
+//! use palisade_engine::{AppendOptions, Engine, Offset, RecordBatch};
 //!
 //! #[tokio::main(flavor = "current_thread")]
 //! async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //!     let directory = tempfile::tempdir_in(".")?;
-//!     // `Auto` uses io_uring if it is available, and blocking I/O otherwise.
-//!     let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+//!     let engine = Engine::open(directory.path())?;
 //!     let orders = engine.open_partition(&"orders/0".parse()?).await?;
 //!
 //!     // A batch is appended atomically, and is durable when the future resolves.
@@ -105,6 +104,8 @@ pub use crate::handles::{
 pub use crate::partition::{
     Appended, EpochEnd, Freshness, Isolation, LogBounds, Read, ReadAnswer, Verification, Wait,
 };
+#[doc(no_inline)]
+pub use bytes::Bytes;
 #[doc(inline)]
 pub use palisade_engine_format::WallTime;
 #[doc(inline)]

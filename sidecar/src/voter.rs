@@ -2,12 +2,11 @@
 //! them.
 
 use futures_util::future::BoxFuture;
-use palisade_engine::io::UnflushedSyncs;
+use palisade_engine::io::{UnflushedSyncs, raise_open_files};
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::host::net::Listener;
 use palisade_sidecar_voter::member::{MetadataRole, StartError, VoterConfig, VoterOptions};
 use palisade_sidecar_voter::session::SessionServer;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::admin::{AdminServer, VoterAdmin};
 
@@ -103,6 +102,7 @@ impl Voter {
 
     async fn start_parts(config: VoterConfig, options: VoterOptions) -> Result<Voter, StartError> {
         check_disk(&config, &options)?;
+        // Each node has at least two connections to the leader, and most systems allow 1,024.
         raise_open_files();
         let address = config.admin_listen;
         let bound = Listener::bind(address).await;
@@ -168,18 +168,6 @@ impl Voter {
         self.admin.stop().await;
         self.sessions.stop().await;
         self.role.stop().await;
-    }
-}
-
-/// Raises the soft limit on open files to the hard limit. Each node has at least two connections to
-/// the leader, and most systems default to 1,024.
-fn raise_open_files() {
-    let limit = getrlimit(Resource::Nofile);
-    let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
-    if limit.current != limit.maximum
-        && let Err(error) = setrlimit(Resource::Nofile, raised)
-    {
-        tracing::warn!(%error, ?limit.current, "cannot raise the limit on open files");
     }
 }
 

@@ -66,6 +66,7 @@ impl World for RealWorld {
         let mut config = RealWorld::config(&self.directory());
         config.io = self.io;
         change(&mut config);
+        palisade_engine::io::raise_open_files();
         let engine = Engine::open(config)?;
         if self.io == IoChoice::Auto && !engine.report().is_ring {
             crate::skipped("no io_uring here: real scenarios ran on blocking calls");

@@ -4,12 +4,11 @@
 //! cargo run --release --example embed
 //! ```
 
-use palisade_engine::{AppendOptions, Engine, IoChoice, Read, RecordBatch};
+use palisade_engine::{AppendOptions, Engine, Read, RecordBatch};
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let directory = tempfile::tempdir_in(".")?; // or a path of your own
-    // `Auto` uses io_uring if the kernel allows it, and blocking I/O otherwise.
-    let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    let engine = Engine::open(directory.path())?;
     let runtime = tokio::runtime::Builder::new_current_thread().build()?;
     runtime.block_on(async {
         let orders = engine.open_partition(&"orders/0".parse()?).await?;

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use palisade_benches::executor::block_on;
-use palisade_benches::load::OpenLog;
+use palisade_benches::load::{OpenLog, tuned_engine};
 use palisade_engine::cluster::seal::{Answer, decide};
 use palisade_engine::cluster::{
     Coordinator, Descriptor, GateEvent, Grant, Member, Policy, PromiseRequest, ReplicaSet,
@@ -26,7 +26,7 @@ struct Node {
 impl Node {
     fn start(&mut self) {
         let coordinator = Coordinator { node: self.id, cluster: 7 };
-        let builder = Engine::builder(&self.directory).shards(1).settings(self.settings);
+        let builder = tuned_engine(&self.directory).settings(self.settings);
         let engine = builder.coordinator(coordinator).open().expect("an engine to measure");
         let any = "127.0.0.1:0".parse().expect("an address");
         let address = block_on(engine.listen_for_replicas(any)).expect("a free port");

@@ -36,6 +36,15 @@ impl Offset {
     }
 }
 
+impl std::ops::Add<u64> for Offset {
+    type Output = Offset;
+
+    /// Panics on overflow; see [`checked_add`](Self::checked_add).
+    fn add(self, records: u64) -> Offset {
+        self.checked_add(records).expect("the offset does not overflow")
+    }
+}
+
 impl fmt::Display for Offset {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)

@@ -1,6 +1,6 @@
 //! Readings of the clocks, as plain values.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 /// One reading of the two monotonic clocks that leases use.
 ///
@@ -52,4 +52,18 @@ pub struct WallTime(pub u64);
 impl WallTime {
     /// The time is unknown. Data with this timestamp never expires by age.
     pub const UNKNOWN: WallTime = WallTime(0);
+}
+
+impl From<SystemTime> for WallTime {
+    /// A time before 1970 becomes [`WallTime::UNKNOWN`].
+    fn from(time: SystemTime) -> WallTime {
+        let since = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        WallTime(u64::try_from(since.as_micros()).unwrap_or(u64::MAX))
+    }
+}
+
+impl From<WallTime> for SystemTime {
+    fn from(time: WallTime) -> SystemTime {
+        SystemTime::UNIX_EPOCH + Duration::from_micros(time.0)
+    }
 }

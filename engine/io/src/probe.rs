@@ -309,9 +309,9 @@ fn scratch_file(directory: &Path) -> io::Result<rustix::fd::OwnedFd> {
     }
 }
 
-/// Raises the soft limit on open files to the hard limit, and returns the resulting limit (`None`
-/// means unlimited). At two files per partition, the usual default of 1,024 is too low.
-pub fn raise_open_files() -> Option<u64> {
+/// Raises the process's soft limit on open files to its hard limit. Each busy partition needs up to
+/// two files, so a program with hundreds of them calls this before it opens the engine.
+pub fn raise_open_files() {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
     if limit.current != limit.maximum
@@ -319,7 +319,6 @@ pub fn raise_open_files() -> Option<u64> {
     {
         tracing::warn!(%error, ?limit.current, "cannot raise the limit on open files");
     }
-    getrlimit(Resource::Nofile).current
 }
 
 #[cfg(test)]

@@ -1,10 +1,9 @@
 //! An engine that runs on its caller's thread.
 
+use std::marker::PhantomData;
 use std::ops::Deref;
 use std::path::PathBuf;
 use std::rc::Rc;
-
-use tokio::task::JoinHandle;
 
 use super::thread_loop::ThreadLoop;
 use super::{Engine, wait};
@@ -13,10 +12,9 @@ use crate::handles::{CloseError, CloseReport, EngineConfig, OpenError};
 /// An [`Engine`] with one shard, which runs on the thread that opened it. An append then wakes no
 /// other thread.
 ///
-/// The engine makes progress only while that thread waits in a call of this module.
-/// That includes retention, the sync of `Accepted` appends, and the calls of other threads. An
-/// append gives such work only a short turn, so it takes several calls. To finish it at once, wait
-/// for it, for example for [`apply_retention`](crate::Partition::apply_retention).
+/// The engine makes progress only while that thread waits in a call of this module. That includes
+/// retention and the sync of `Accepted` appends, and a close finishes both. A call from any other
+/// thread fails with `OtherThread`.
 ///
 /// The engine uses blocking I/O, and helper threads for its large writes and its reads.
 ///
@@ -36,17 +34,16 @@ use crate::handles::{CloseError, CloseReport, EngineConfig, OpenError};
 /// # }
 /// ```
 ///
-/// Dropping it closes the engine too. Like every call here, that panics inside a Tokio runtime.
-/// Inside [`wait`], the engine closes when that call ends.
+/// Dropping the last handle closes the engine too, counting those of its partitions. Like every call
+/// here, that panics inside a Tokio runtime. Inside [`wait`], the engine closes when that call ends.
 ///
 /// Close an engine that is in a thread-local variable before its thread ends. Otherwise the
 /// directory can stay locked until the process ends, and the next open recovers as after a crash.
 #[derive(Debug)]
 pub struct LocalEngine {
     engine: Engine,
-    /// `None` once the close has begun.
-    shard: Option<JoinHandle<()>>,
-    thread_loop: Rc<ThreadLoop>,
+    /// The engine stays on its thread.
+    thread: PhantomData<Rc<()>>,
 }
 
 impl LocalEngine {
@@ -69,9 +66,12 @@ impl LocalEngine {
         // Inside a runtime, panic before there is another runtime to drop.
         wait(async {});
         let thread_loop = ThreadLoop::current_or_new().map_err(|it| OpenError::start(0, it))?;
-        let (engine, shard) = thread_loop.run_until(crate::Engine::open_local(config))?;
-        ThreadLoop::watch_for_thread_exit();
-        Ok(LocalEngine { engine: engine.into(), shard: Some(shard), thread_loop })
+        // Another thread may have dropped the last handle of this directory's engine.
+        ThreadLoop::join_closing();
+        let opening = crate::Engine::open_local(config, ThreadLoop::join_closing);
+        let (engine, shard) = thread_loop.run_until(opening)?;
+        thread_loop.adopt(shard);
+        Ok(LocalEngine { engine: engine.into(), thread: PhantomData })
     }
 
     /// Closes the engine, and unlocks its directory.
@@ -79,17 +79,10 @@ impl LocalEngine {
     /// # Errors
     ///
     /// As for [`crate::Engine::close`].
-    pub fn close(mut self) -> Result<CloseReport, CloseError> {
-        self.closing().map_or(Err(CloseError::AlreadyClosing), wait)
-    }
-
-    fn closing(&mut self) -> Option<impl Future<Output = Result<CloseReport, CloseError>> + use<>> {
-        let shard = self.shard.take()?;
-        let engine = self.engine.as_async().clone();
-        Some(async move {
-            let closed = engine.close().await;
-            shard.await.map_or(Err(CloseError::ShardEnded), |()| closed)
-        })
+    pub fn close(self) -> Result<CloseReport, CloseError> {
+        let closed = self.engine.close();
+        ThreadLoop::join_closing();
+        closed
     }
 }
 
@@ -98,17 +91,5 @@ impl Deref for LocalEngine {
 
     fn deref(&self) -> &Engine {
         &self.engine
-    }
-}
-
-impl Drop for LocalEngine {
-    fn drop(&mut self) {
-        let Some(closing) = self.closing() else { return };
-        self.thread_loop.finish(Box::pin(async {
-            match closing.await {
-                Ok(_) | Err(CloseError::AlreadyClosing) => {}
-                Err(error) => tracing::error!(%error, "the engine has not closed cleanly"),
-            }
-        }));
     }
 }

@@ -12,6 +12,7 @@ use palisade_engine_io::runtime::LocalFuture;
 use palisade_engine_io::{StartError, SystemClock};
 use tokio::task::LocalSet;
 
+use crate::handles::LocalShardTask;
 use crate::shard::{run_local_inline, set_local_paused};
 
 /// How often the timers and the background work get a turn between inline appends.
@@ -32,6 +33,8 @@ pub(super) struct ThreadLoop {
     tasks_ran_at: Cell<Duration>,
     /// The tasks that [`finish`](Self::finish) got while the loop was running.
     deferred: RefCell<Vec<LocalFuture<()>>>,
+    /// Each shard keeps the loop alive until it is joined, because any handle keeps its engine open.
+    shards: RefCell<Vec<(LocalShardTask, Rc<ThreadLoop>)>>,
 }
 
 impl ThreadLoop {
@@ -51,6 +54,7 @@ impl ThreadLoop {
             is_running: Cell::new(false),
             tasks_ran_at: Cell::default(),
             deferred: RefCell::default(),
+            shards: RefCell::default(),
         });
         CURRENT.set(Rc::downgrade(&new));
         Ok(new)
@@ -89,14 +93,25 @@ impl ThreadLoop {
         appends.poll(context)
     }
 
-    /// Must be called when a shard has started.
-    pub(super) fn watch_for_thread_exit() {
+    /// Keeps the loop for a shard that has started on it.
+    pub(super) fn adopt(self: &Rc<Self>, shard: LocalShardTask) {
         SENTINEL.with(|_| ());
+        self.shards.borrow_mut().push((shard, self.clone()));
+    }
+
+    /// Runs this thread's shards that were asked to close, until they have ended.
+    pub(super) fn join_closing() {
+        let Some(this) = ThreadLoop::current() else { return };
+        let is_closing = |(shard, _): &mut (LocalShardTask, _)| shard.is_closing();
+        let closing: Vec<_> = this.shards.borrow_mut().extract_if(.., is_closing).collect();
+        for (shard, _kept) in closing {
+            this.finish(Box::pin(shard.join()));
+        }
     }
 
     /// Runs `task` for a destructor: at once, or at the end of the wait that is in progress. If the
     /// thread has ended too far to run anything, the loop and its engines are leaked.
-    pub(super) fn finish(self: &Rc<Self>, task: LocalFuture<()>) {
+    fn finish(self: &Rc<Self>, task: LocalFuture<()>) {
         if SENTINEL.try_with(|_| ()).is_err() {
             // Dropping a shard would unlock its directory while helper threads may still write.
             std::mem::forget((self.clone(), task));

@@ -13,11 +13,11 @@ use crate::transactions::{self, TransactionError};
 /// A blocking [`transactions::Transactions`]. Its calls fail as their namesakes do.
 ///
 /// ```
-/// use palisade_engine::{IoChoice, Offset, RecordBatch, blocking};
+/// use palisade_engine::{Offset, RecordBatch, blocking};
 ///
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let directory = tempfile::tempdir_in(".")?;
-/// # let builder = palisade_engine::Engine::builder(directory.path()).shards(1).io(IoChoice::Auto);
+/// # let builder = palisade_engine::Engine::builder(directory.path());
 /// # let engine = blocking::Engine::from(builder.open()?);
 /// let debits = engine.open_partition(&"debits/0".parse()?)?;
 /// let credits = engine.open_partition(&"credits/0".parse()?)?;

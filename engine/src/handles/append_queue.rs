@@ -29,7 +29,7 @@ use crate::shard::Request;
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let directory = tempfile::tempdir_in(".")?;
-/// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+/// # let engine = Engine::open(directory.path())?;
 /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
 /// let mut queue = AppendQueue::new();
 /// for token in 0..3 {

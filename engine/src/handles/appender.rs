@@ -40,7 +40,7 @@ const COST_BYTES_MAX: usize = 1 << 20;
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let directory = tempfile::tempdir_in(".")?;
-/// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+/// # let engine = Engine::open(directory.path())?;
 /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
 /// let mut appender = orders.appender();
 /// for number in 0..1000 {

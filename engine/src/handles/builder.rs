@@ -6,7 +6,7 @@ use palisade_engine_format::id::StorageId;
 use palisade_engine_store::{PartitionSettings, ShardLimits};
 
 use super::Engine;
-use super::config::{Coordinator, EngineConfig, IoChoice, SHARDS_MAX, default_shards};
+use super::config::{Coordinator, EngineConfig, IoChoice, SHARDS_MAX};
 use super::open_error::OpenError;
 
 /// Configures and opens an [`Engine`]. Create one with [`Engine::builder`].
@@ -15,19 +15,25 @@ use super::open_error::OpenError;
 #[derive(Clone, Debug)]
 pub struct EngineBuilder {
     config: EngineConfig,
-    has_default_shards: bool,
 }
 
 impl EngineBuilder {
     pub(super) fn new(data_directory: PathBuf) -> EngineBuilder {
-        EngineBuilder { config: EngineConfig::new(data_directory), has_default_shards: true }
+        EngineBuilder { config: EngineConfig::new(data_directory) }
+    }
+
+    /// Makes the open fail unless an engine has used the directory before, so that a misspelt path
+    /// does not look like an empty log.
+    #[must_use]
+    pub fn must_exist(mut self) -> EngineBuilder {
+        self.config.must_exist = true;
+        self
     }
 
     /// Sets the number of shard threads, clamped to between 1 and [`SHARDS_MAX`].
     #[must_use]
     pub fn shards(mut self, shards: usize) -> EngineBuilder {
         self.config.shards = shards.clamp(1, SHARDS_MAX);
-        self.has_default_shards = false;
         self
     }
 
@@ -47,14 +53,10 @@ impl EngineBuilder {
 
     /// Sets the size of each shard's buffer arena, 64 MiB by default.
     ///
-    /// With io_uring the whole arena becomes resident once the shard has written half of its size,
-    /// so the size limits the default of [`EngineConfig::shards`].
+    /// With io_uring the whole arena becomes resident once the shard has written half of its size.
     #[must_use]
     pub fn arena_bytes(mut self, arena_bytes: usize) -> EngineBuilder {
         self.config.arena_bytes = arena_bytes;
-        if self.has_default_shards {
-            self.config.shards = default_shards(&self.config.data_directory, arena_bytes);
-        }
         self
     }
 

@@ -16,7 +16,7 @@ pub const ARENA_BYTES_MIN: usize = 1 << 20;
 
 const ARENA_BYTES_DEFAULT: usize = 64 << 20;
 
-/// By default, the arenas take at most this fraction (1/n) of the memory that the process may use.
+/// With a shard for each core, the arenas take at most this fraction (1/n) of the memory that the process may use.
 const ARENAS_SHARE: u64 = 4;
 
 /// How the engine performs disk and socket I/O.
@@ -24,11 +24,11 @@ const ARENAS_SHARE: u64 = 4;
 pub enum IoChoice {
     /// Uses io_uring. If it is unavailable, opening fails with
     /// [`OpenError::ProbeFailed`](super::OpenError::ProbeFailed), which names the cause.
-    #[default]
     Uring,
     /// Uses blocking system calls on helper threads.
     Blocking,
     /// Uses io_uring if it is available. Otherwise logs a warning and uses blocking I/O.
+    #[default]
     Auto,
 }
 
@@ -46,20 +46,21 @@ pub struct Coordinator {
 /// Start from [`EngineConfig::new`], or use [`Engine::builder`](super::Engine::builder).
 #[derive(Clone, Debug)]
 pub struct EngineConfig {
-    /// The directory that holds all data. It is created if it is missing. A relative path is
-    /// resolved when the engine opens.
+    /// The directory that holds all data. A relative path is resolved when the engine opens.
     pub data_directory: PathBuf,
+    /// Whether opening fails with [`OpenError::Missing`](super::OpenError::Missing) unless an engine
+    /// has used the directory before. With `false`, the default, the directory is created.
+    pub must_exist: bool,
     /// The number of shard threads, at most [`SHARDS_MAX`]. Opening a directory with another
     /// number copies its packs, so the default is the directory's own. A new directory gets one
-    /// shard for each core, or fewer if their arenas would take more than a quarter of the memory
-    /// that the process may use.
+    /// shard; see [`shard_per_core`](Self::shard_per_core) for more.
     pub shards: usize,
-    /// Whether each shard is pinned to a core; `true` by default.
+    /// Whether each shard is pinned to a core; `false` by default.
     ///
     /// All engines on a machine choose the same cores. If you run several, give each process its
-    /// own cores with `taskset`, or turn pinning off.
+    /// own cores with `taskset`.
     pub pin_shards: bool,
-    /// The choice of io_uring or blocking I/O; io_uring by default.
+    /// The choice of io_uring or blocking I/O; [`IoChoice::Auto`] by default.
     pub io: IoChoice,
     /// The size of each shard's buffer arena, which holds pending writes, read buffers and the tail
     /// cache. The default is 64 MiB and the minimum is [`ARENA_BYTES_MIN`].
@@ -99,9 +100,10 @@ impl EngineConfig {
     pub fn new(data_directory: impl Into<PathBuf>) -> EngineConfig {
         let data_directory = data_directory.into();
         EngineConfig {
-            shards: default_shards(&data_directory, ARENA_BYTES_DEFAULT),
+            shards: EngineConfig::stored_shards(&data_directory).unwrap_or(1),
             data_directory,
-            pin_shards: true,
+            must_exist: false,
+            pin_shards: false,
             io: IoChoice::default(),
             arena_bytes: ARENA_BYTES_DEFAULT,
             limits: ShardLimits::default(),
@@ -113,6 +115,19 @@ impl EngineConfig {
             seed: None,
             rules: Rules::default(),
         }
+    }
+
+    /// Returns the number of shards for a program that has the machine to itself: one for each core,
+    /// or fewer if their arenas would take more than a quarter of the memory that the process may
+    /// use. A directory that has had partitions keeps its number.
+    #[must_use]
+    pub fn shard_per_core(&self) -> usize {
+        EngineConfig::stored_shards(&self.data_directory).unwrap_or_else(|| {
+            let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+            let arena_bytes = self.arena_bytes.max(ARENA_BYTES_MIN) as u64;
+            let fitting = usize::try_from(memory_bytes_max() / ARENAS_SHARE / arena_bytes);
+            fitting.unwrap_or(usize::MAX).min(cores).clamp(1, SHARDS_MAX)
+        })
     }
 
     /// Returns the number of shards that a data directory was last opened with, even while it is in
@@ -127,10 +142,8 @@ impl EngineConfig {
     }
 }
 
-pub(super) fn default_shards(data_directory: &Path, arena_bytes: usize) -> usize {
-    EngineConfig::stored_shards(data_directory).unwrap_or_else(|| {
-        let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-        let fitting = memory_bytes_max() / ARENAS_SHARE / arena_bytes.max(ARENA_BYTES_MIN) as u64;
-        usize::try_from(fitting).unwrap_or(usize::MAX).min(cores).clamp(1, SHARDS_MAX)
-    })
+impl<P: AsRef<Path>> From<P> for EngineConfig {
+    fn from(data_directory: P) -> EngineConfig {
+        EngineConfig::new(data_directory.as_ref())
+    }
 }

@@ -136,9 +136,14 @@ pub(super) async fn claim(
     new_storage: StorageId,
 ) -> Result<Identity, OpenError> {
     let directory = &config.data_directory;
-    disk.create_directory(directory).await?;
+    if !config.must_exist {
+        disk.create_directory(directory).await?;
+    }
     let path = directory.join(IDENTITY);
     let file = match disk.open(&path, OpenMode::Write).await {
+        Err(error) if error.is_missing() && config.must_exist => {
+            return Err(OpenError::Missing { path: directory.clone() });
+        }
         Err(error) if error.is_missing() => disk.open(&path, OpenMode::CreateNew).await?,
         opened => opened?,
     };

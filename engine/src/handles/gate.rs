@@ -89,7 +89,7 @@ impl GateEvents {
 /// use palisade_engine::id::{NodeId, PartitionIndex, StreamId};
 ///
 /// let node = NodeId::new(1).ok_or("node ids start at 1")?;
-/// let builder = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto);
+/// let builder = Engine::builder(directory.path());
 /// let engine = builder.coordinator(Coordinator { node, cluster: 7 }).open()?;
 /// let gate = engine.gate();
 ///

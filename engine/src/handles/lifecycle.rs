@@ -56,7 +56,7 @@ impl Engine {
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let directory = tempfile::tempdir_in(".")?;
-    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let engine = Engine::open(directory.path())?;
     /// // Partition 0 of the stream "orders".
     /// let name: PartitionName = "orders/0".parse()?;
     /// let orders = engine.open_partition(&name).await?;

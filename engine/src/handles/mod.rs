@@ -74,6 +74,7 @@ pub use feed_handle::Delivery;
 pub use gate::{Gate, GateEvents, GateStatus, Lease};
 pub use mapped::MappedSegment;
 pub use metrics::{EngineMetrics, PartitionCounts, PartitionStatus, ShardMetrics};
+pub(crate) use open::LocalShardTask;
 pub use open::OpenReport;
 pub use open_error::OpenError;
 pub use ownership::{OwnershipEvent, OwnershipEvents};
@@ -110,7 +111,7 @@ pub use ticket::Ticket;
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let directory = tempfile::tempdir_in(".")?;
-/// let builder = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto);
+/// let builder = Engine::builder(directory.path());
 /// let name = "orders/0".parse()?;
 ///
 /// let engine = builder.clone().open()?;
@@ -169,6 +170,8 @@ pub(crate) struct EngineShared {
 #[derive(Debug, Default)]
 struct Running {
     threads: Vec<std::thread::JoinHandle<()>>,
+    /// Runs the closing shard of a local engine to its end.
+    join_local: Option<fn()>,
 }
 
 /// Returns the shard that runs a partition in an engine with `shards` shards. A client can use it
@@ -381,7 +384,7 @@ impl Engine {
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let directory = tempfile::tempdir_in(".")?;
-    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let engine = Engine::open(directory.path())?;
     /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
     /// let (sender, receiver) = tokio::sync::oneshot::channel();
     /// let batch = RecordBatch::single(b"tea")?;

@@ -7,14 +7,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use futures_util::future::LocalBoxFuture;
-use palisade_engine_format::Identity;
 use palisade_engine_format::id::{JournalId, PartitionId, StorageId, StreamId};
 use palisade_engine_format::rules::{CompactionRule, Rule, StorageRule};
+use palisade_engine_format::{IDENTITY, Identity};
 use palisade_engine_io::blocking::BlockingRuntime;
 use palisade_engine_io::clock::Clock;
 use palisade_engine_io::cores::pin_to_core;
 use palisade_engine_io::disk::{Disk, DiskError, DiskOperation};
-use palisade_engine_io::probe::{Finding, probe, probe_storage, raise_open_files};
+use palisade_engine_io::probe::{Finding, probe, probe_storage};
 use palisade_engine_io::ring::RingRuntime;
 use palisade_engine_io::runtime::LocalFuture;
 use palisade_engine_io::transport::Transport;
@@ -24,6 +24,7 @@ use palisade_engine_io::{
 use palisade_engine_store::{
     FileBudget, FileIo, JournalFault, OpenLogError, ParentSyncs, SetAside, reshard,
 };
+use rustix::process::{Resource, getrlimit};
 use tokio::sync::oneshot;
 
 use super::catalog::Catalog;
@@ -69,17 +70,36 @@ const FILES_PER_PARTITION: u64 = 8;
 /// The next key that identifies a shard among all engines of the process.
 static NEXT_KEY: AtomicU64 = AtomicU64::new(1);
 
+/// The shard of a local engine.
+#[derive(Debug)]
+pub(crate) struct LocalShardTask {
+    mailbox: Arc<Mailbox>,
+    task: tokio::task::JoinHandle<()>,
+}
+
+impl LocalShardTask {
+    pub(crate) fn is_closing(&self) -> bool {
+        self.mailbox.is_close_asked() || self.mailbox.is_ended()
+    }
+
+    /// Waits until the shard has ended and unlocked its directory.
+    pub(crate) async fn join(self) {
+        if self.task.await.is_err() {
+            tracing::error!("the shard of a local engine panicked");
+        }
+    }
+}
+
 type Claimed = Result<Identity, OpenError>;
 type Opened = Result<ShardOpened, OpenError>;
 
 impl Engine {
-    /// Opens the engine: creates the data directory if needed, locks it, starts one thread for each
-    /// shard, and recovers every partition.
+    /// Opens the engine on a path or with an [`EngineConfig`]: creates the data directory if needed,
+    /// locks it, starts one thread for each shard, and recovers every partition. It also ends the
+    /// [transactions](crate::transactions) that the last run has left unfinished.
     ///
     /// The call blocks until recovery is done, even inside an asynchronous runtime. A relative path
-    /// is resolved now, so the process may change its working directory later. The engine raises
-    /// the whole process's soft limit on open files to the hard limit, because each hot
-    /// partition needs up to two file descriptors.
+    /// is resolved now, so the process may change its working directory later.
     ///
     /// # Errors
     ///
@@ -97,18 +117,13 @@ impl Engine {
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let directory = tempfile::tempdir_in(".")?;
-    /// let mut config = EngineConfig::new(directory.path());
-    /// config.shards = 1;
-    /// config.arena_bytes = 16 << 20;
-    /// config.io = IoChoice::Auto;
-    ///
-    /// let engine = Engine::open(config)?;
+    /// let engine = Engine::open(directory.path())?;
     /// assert!(engine.report().partitions.is_empty());
     /// # Ok(())
     /// # }
     /// ```
-    pub fn open(config: EngineConfig) -> Result<Engine, OpenError> {
-        Engine::open_with_clock(config, Arc::new(SystemClock))
+    pub fn open(config: impl Into<EngineConfig>) -> Result<Engine, OpenError> {
+        Engine::open_with_clock(config.into(), Arc::new(SystemClock))
     }
 
     /// Opens the engine like [`Engine::open`], but takes the wall time for appends and retention
@@ -143,7 +158,7 @@ impl Engine {
         }));
         match opened {
             Ok((identity, opened)) => {
-                let running = Running { threads };
+                let running = Running { threads, join_local: None };
                 Ok(plan.finish(identity, opened, is_ring, running))
             }
             Err(error) => {
@@ -154,14 +169,17 @@ impl Engine {
     }
 
     /// Opens an engine whose one shard is a task of the current `LocalSet`. That task unlocks the
-    /// directory when it ends.
+    /// directory when it ends. `join` is called when the last handle has asked it to close.
     pub(crate) async fn open_local(
         config: EngineConfig,
-    ) -> Result<(Engine, tokio::task::JoinHandle<()>), OpenError> {
+        join: fn(),
+    ) -> Result<(Engine, LocalShardTask), OpenError> {
         report_rules(&config);
         let (config, lock) = lock_directory(EngineConfig { shards: 1, ..config })?;
         report_storage(&config.data_directory);
         let plan = Plan::on_real_disk(config, Arc::new(SystemClock), false);
+        let mailbox = plan.shards[0].mailbox.clone();
+        mailbox.make_local();
         let mut task = None;
         let opened = plan.start_shards(|index, shard| {
             let options = plan.thread_options();
@@ -179,7 +197,9 @@ impl Engine {
         let task = task.expect("the first shard is always started");
         match opened {
             Ok((identity, opened)) => {
-                Ok((plan.finish(identity, opened, false, Running::default()), task))
+                let running = Running { join_local: Some(join), ..Running::default() };
+                let engine = plan.finish(identity, opened, false, running);
+                Ok((engine, LocalShardTask { mailbox, task }))
             }
             Err(error) => {
                 plan.abandon(Vec::new());
@@ -252,6 +272,10 @@ impl Engine {
 fn lock_directory(config: EngineConfig) -> Result<(EngineConfig, Arc<Lock>), OpenError> {
     let mut config = bounded(config);
     config.data_directory = absolute(&config.data_directory)?;
+    // Any other error shows when the file is opened.
+    if config.must_exist && matches!(config.data_directory.join(IDENTITY).try_exists(), Ok(false)) {
+        return Err(OpenError::Missing { path: config.data_directory });
+    }
     if !config.allows_unflushed_syncs {
         UnflushedSyncs::check(&config.data_directory, probe_storage)
             .map_err(OpenError::UnflushedSyncs)?;
@@ -406,7 +430,7 @@ impl Plan {
     }
 
     fn on_real_disk(config: EngineConfig, clock: Arc<dyn Clock>, is_ring: bool) -> Plan {
-        let opened_at_once = opened_at_once(raise_open_files(), config.shards);
+        let opened_at_once = opened_at_once(getrlimit(Resource::Nofile).current, config.shards);
         Plan::new(config, clock, opened_at_once, EnvironmentType::of_threads(is_ring))
     }
 

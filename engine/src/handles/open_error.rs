@@ -16,10 +16,17 @@ use palisade_engine_store::OpenLogError;
 #[non_exhaustive]
 pub enum OpenError {
     /// io_uring is unavailable, or lacks a feature that the engine needs.
-    #[error("io_uring cannot be used here: {}; or choose blocking I/O", missing.join("; "))]
+    #[error("`IoChoice::Uring` was chosen, but io_uring cannot be used here: {}", missing.join("; "))]
     ProbeFailed {
         /// Each unmet requirement, with its remedy.
         missing: Vec<String>,
+    },
+    /// The directory [must exist](super::EngineBuilder::must_exist), but no engine has used it.
+    /// Nothing was created.
+    #[error("{} is not a data directory; check the path", path.display())]
+    Missing {
+        /// The requested directory.
+        path: PathBuf,
     },
     /// The disk's syncs are known not to flush. Nothing was written.
     #[error("{0}; or accept that risk with `EngineBuilder::allow_unflushed_syncs`")]

@@ -231,7 +231,7 @@ impl Partition {
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let directory = tempfile::tempdir_in(".")?;
-    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let engine = Engine::open(directory.path())?;
     /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
     /// let mut batch = RecordBatch::builder();
     /// batch.push(b"tea")?;
@@ -254,7 +254,7 @@ impl Partition {
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let directory = tempfile::tempdir_in(".")?;
-    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let engine = Engine::open(directory.path())?;
     /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
     /// let batch = RecordBatch::single(b"tea")?;
     /// let producer = Producer { id: 42, epoch: 1, sequence: 0 };
@@ -306,7 +306,7 @@ impl Partition {
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let directory = tempfile::tempdir_in(".")?;
-    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let engine = Engine::open(directory.path())?;
     /// let orders = engine.open_partition(&"orders/0".parse()?).await?;
     /// let payments = engine.open_partition(&"payments/0".parse()?).await?;
     /// let options = AppendOptions::default();
@@ -350,7 +350,7 @@ impl Partition {
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let directory = tempfile::tempdir_in(".")?;
-    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let engine = Engine::open(directory.path())?;
     /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
     /// // Each record is a little-endian `u32` length followed by its bytes.
     /// let record = b"hello";
@@ -470,7 +470,7 @@ impl Partition {
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let directory = tempfile::tempdir_in(".")?;
-    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let engine = Engine::open(directory.path())?;
     /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
     /// orders.append(RecordBatch::single(b"tea")?, AppendOptions::default()).await?;
     ///
@@ -623,6 +623,7 @@ impl Partition {
         &self,
         query: impl FnOnce(oneshot::Sender<Result<T, ReadError>>) -> Query,
     ) -> Result<T, ReadError> {
+        self.check_thread()?;
         let (reply, answer) = oneshot::channel();
         self.shard.send(Request::Query { slot: self.slot, query: query(reply) });
         answer.await.unwrap_or(Err(ReadError::Closed))
@@ -699,7 +700,7 @@ impl Partition {
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let directory = tempfile::tempdir_in(".")?;
-    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let engine = Engine::open(directory.path())?;
     /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
     /// let appended = orders.append(RecordBatch::single(b"tea")?, AppendOptions::default()).await?;
     ///
@@ -749,7 +750,7 @@ impl Partition {
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let directory = tempfile::tempdir_in(".")?;
-    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let engine = Engine::open(directory.path())?;
     /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
     /// let mut records = orders.records(Offset(0));
     /// orders.append(RecordBatch::single(b"tea")?, AppendOptions::default()).await?;
@@ -798,7 +799,7 @@ impl Partition {
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let directory = tempfile::tempdir_in(".")?;
-    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let engine = Engine::open(directory.path())?;
     /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
     /// use palisade_engine::error::ReadError;
     ///
@@ -837,7 +838,7 @@ impl Partition {
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let directory = tempfile::tempdir_in(".")?;
-    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let engine = Engine::open(directory.path())?;
     /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
     /// let week = std::time::Duration::from_secs(7 * 24 * 3600);
     /// let retention = RetentionLimits { bytes_max: Some(10 << 30), age_max: Some(week) };
@@ -907,7 +908,7 @@ impl Partition {
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let directory = tempfile::tempdir_in(".")?;
-    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let engine = Engine::open(directory.path())?;
     /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
     /// orders.append(RecordBatch::single(b"tea")?, AppendOptions::default()).await?;
     /// let mistake = orders.append(RecordBatch::single(b"tae")?, AppendOptions::default()).await?;
@@ -1036,6 +1037,11 @@ impl Partition {
         main: impl FnOnce(Rc<dyn Runtime>) -> F + Send + 'static,
     ) {
         self.shard.send(Request::Spawn(self.engine.environment.runtime_task(main)));
+    }
+
+    /// Fails if the partition is in another thread's local engine.
+    pub(crate) fn check_thread(&self) -> Result<(), ReadError> {
+        if self.shard.mailbox.is_of_other_thread() { Err(ReadError::OtherThread) } else { Ok(()) }
     }
 
     fn caller(&self) -> Caller {

@@ -53,7 +53,7 @@ enum Progress {
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let directory = tempfile::tempdir_in(".")?;
-/// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+/// # let engine = Engine::open(directory.path())?;
 /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
 /// # orders.append(RecordBatch::single(b"tea")?, AppendOptions::default()).await?;
 /// let mut reader = orders.reader(orders.watermarks().log_start);
@@ -137,7 +137,7 @@ impl Reader {
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let directory = tempfile::tempdir_in(".")?;
-    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let engine = Engine::open(directory.path())?;
     /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
     /// let mut reader = orders.reader(orders.watermarks().committed).tailing();
     /// let tail = tokio::spawn(async move { reader.next().await });

@@ -23,23 +23,25 @@ impl Engine {
     /// before the call, writes clean checkpoints, joins the threads, and unlocks the directory.
     /// Every pending future resolves. A queued append fails if its queue does not move for 5 s.
     ///
-    /// If this future is dropped, the engine still closes, and the next call waits for that.
+    /// If this future is dropped, the engine still closes. Every further call waits for that, and
+    /// returns the same result.
     ///
     /// # Errors
     ///
     /// - [`CloseError::ShardEnded`]: a shard did not close gracefully. The next open recovers its
     ///   partitions.
-    /// - [`CloseError::AlreadyClosing`]: another call is closing the engine or has closed it.
+    /// - [`CloseError::OtherThread`]: the engine stays open.
     pub async fn close(&self) -> Result<CloseReport, CloseError> {
-        let mut closing = self.shared.closing.try_lock().or(Err(CloseError::AlreadyClosing))?;
+        if self.shared.shards.iter().any(|shard| shard.mailbox.is_of_other_thread()) {
+            return Err(CloseError::OtherThread);
+        }
+        let mut closing = self.shared.closing.lock().await;
         if !std::mem::replace(&mut closing.is_requested, true) {
             for shard in &self.shared.shards {
                 let (reply, answer) = oneshot::channel();
                 shard.mailbox.ask_to_close(Some(reply));
                 closing.unanswered.push(answer);
             }
-        } else if closing.unanswered.is_empty() {
-            return Err(CloseError::AlreadyClosing);
         }
         while let Some(answer) = closing.unanswered.first_mut() {
             match answer.await.unwrap_or(Err(CloseError::ShardEnded)) {
@@ -52,8 +54,7 @@ impl Engine {
             closing.unanswered.remove(0);
         }
         self.shared.end();
-        let report = std::mem::take(&mut closing.report);
-        closing.failed.take().map_or(Ok(report), Err)
+        closing.failed.clone().map_or_else(|| Ok(closing.report.clone()), Err)
     }
 }
 
@@ -78,7 +79,7 @@ impl OpenEngine {
     fn end(&self) {
         self.gate.events.close();
         self.gate.ownership.close();
-        let Running { threads } = std::mem::take(&mut *self.running());
+        let threads = std::mem::take(&mut self.running().threads);
         let is_part_of = |shard: &ShardHandle| {
             find_local(shard.key).is_some() || shard.mailbox.is_on_shard_runtime()
         };
@@ -99,6 +100,8 @@ impl Drop for OpenEngine {
             shard.mailbox.ask_to_close(None);
         }
         self.end();
+        let join_local = self.running().join_local;
+        join_local.inspect(|join| join());
     }
 }
 
@@ -168,7 +171,11 @@ mod tests {
         drop(release);
 
         assert_eq!(block_on(engine.close()).unwrap().clean, 1);
-        assert!(matches!(block_on(engine.close()), Err(CloseError::AlreadyClosing)));
+        assert_eq!(
+            block_on(engine.close()).unwrap().clean,
+            1,
+            "a second close has the same result"
+        );
         drop(open(directory.path()));
     }
 

@@ -28,7 +28,7 @@ use crate::shard::feed_link::Response;
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let directory = tempfile::tempdir_in(".")?;
-/// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+/// # let engine = Engine::open(directory.path())?;
 /// let mut orders = Vec::new();
 /// let mut subscription = Subscription::new();
 /// for index in 0..8 {

@@ -10,7 +10,7 @@
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let directory = tempfile::tempdir_in(".")?;
-//! # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+//! # let engine = Engine::open(directory.path())?;
 //! # let orders = engine.open_partition(&"orders/0".parse()?).await?;
 //! # orders.append(RecordBatch::single(b"tea")?, AppendOptions::default()).await?;
 //! # engine.close().await?;
@@ -59,9 +59,9 @@ pub use verify::{PartitionReport, VerifyReport, verify};
 pub use visibility::{BatchStatus, Visibility};
 
 #[doc(inline)]
-pub use palisade_engine_format::{DirectoryMode, Identity, SegmentHeader};
+pub use palisade_engine_format::{DirectoryMode, Identity};
 #[doc(inline)]
-pub use palisade_engine_store::{OpenSegmentError, ScanError, SegmentReadError};
+pub use palisade_engine_store::{OpenSegmentError, SegmentReadError};
 
 use std::path::Path;
 

@@ -13,7 +13,7 @@
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let directory = tempfile::tempdir_in(".")?;
-//! # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+//! # let engine = Engine::open(directory.path())?;
 //! let partition = engine.open_partition(&"jobs/0".parse()?).await?;
 //! let jobs = Queue::open(partition, QueueSettings::default()).await?;
 //! jobs.send(RecordBatch::single(b"resize cat.jpg")?).await?;

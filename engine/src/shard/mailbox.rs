@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::Waker;
+use std::thread::ThreadId;
 use std::time::Duration;
 
 use atomic_waker::AtomicWaker;
@@ -50,6 +51,8 @@ pub(crate) struct Mailbox {
     ended: AtomicBool,
     /// The shard thread's runtime, which waits for its blocking tasks when it shuts down.
     runtime: OnceLock<tokio::runtime::Id>,
+    /// The thread of a local engine.
+    local_thread: OnceLock<ThreadId>,
 }
 
 impl Mailbox {
@@ -67,6 +70,7 @@ impl Mailbox {
             closers: Mutex::default(),
             ended: AtomicBool::new(false),
             runtime: OnceLock::new(),
+            local_thread: OnceLock::new(),
         }
     }
 
@@ -85,6 +89,17 @@ impl Mailbox {
         if let Ok(handle) = tokio::runtime::Handle::try_current() {
             self.runtime.get_or_init(|| handle.id());
         }
+    }
+
+    /// Records that the shard runs only while the current thread waits for it.
+    pub(crate) fn make_local(&self) {
+        self.local_thread.get_or_init(|| std::thread::current().id());
+    }
+
+    /// Returns whether the shard belongs to another thread's local engine, which may never run.
+    #[inline]
+    pub(crate) fn is_of_other_thread(&self) -> bool {
+        self.local_thread.get().is_some_and(|local| *local != std::thread::current().id())
     }
 
     /// Returns whether the caller runs on the shard's runtime, including its blocking threads.
@@ -115,6 +130,10 @@ impl Mailbox {
     pub(crate) fn offer(&self, request: Request) -> Result<(), Request> {
         if self.ended.load(Ordering::Acquire) {
             request.refuse_closed();
+            return Ok(());
+        }
+        if self.is_of_other_thread() {
+            request.refuse_other_thread();
             return Ok(());
         }
         let pushed = if self.has_overflow() { Err(request) } else { self.requests.push(request) };

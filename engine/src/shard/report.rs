@@ -135,6 +135,9 @@ pub enum CreateError {
     /// An I/O operation failed, or the disk is full.
     #[error("{0}")]
     Disk(Arc<DiskError>),
+    /// The engine is a `LocalEngine` of another thread. Nothing was done.
+    #[error("a `LocalEngine` takes calls only from the thread that opened it")]
+    OtherThread,
     /// The engine is closed.
     #[error("the engine is closed")]
     Closed,
@@ -180,7 +183,7 @@ pub enum CloseError {
     /// A shard's thread had already exited because of a panic.
     #[error("a shard's thread had already exited")]
     ShardEnded,
-    /// Another caller is already closing the engine.
-    #[error("the engine is already being closed")]
-    AlreadyClosing,
+    /// The engine is a [`LocalEngine`](crate::blocking::LocalEngine) of another thread.
+    #[error("a `LocalEngine` takes calls only from the thread that opened it")]
+    OtherThread,
 }

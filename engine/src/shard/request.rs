@@ -196,6 +196,28 @@ impl Request {
         }
     }
 
+    /// Fails a request because a local engine would not run while its sender waits.
+    #[cold]
+    pub(crate) fn refuse_other_thread(self) {
+        match self {
+            Request::Append { .. } | Request::Appends(_) => {
+                self.refuse_appends(&AppendError::OtherThread)
+            }
+            Request::Sync { reply, .. } => reply.send(Err(AppendError::OtherThread)),
+            Request::Reserve { reply, .. } => reply.send(Err(AppendError::OtherThread)),
+            Request::Read { reply, .. } => drop(reply.send(Err(ReadError::OtherThread))),
+            Request::Change { reply, .. } => drop(reply.send(Err(ChangeError::OtherThread))),
+            Request::Compact { reply, .. } => {
+                drop(reply.send(Err(ChangeError::OtherThread.into())))
+            }
+            Request::Delete { reply, .. } => drop(reply.send(Err(ChangeError::OtherThread))),
+            Request::Create { done, .. } | Request::Reopen { done, .. } => {
+                done(Err(CreateError::OtherThread))
+            }
+            other => other.refuse_closed(),
+        }
+    }
+
     /// Fails a request because the shard is closed.
     pub(crate) fn refuse_closed(self) {
         // Send errors are ignored: they only mean that the caller is no longer waiting.

@@ -7,7 +7,7 @@
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let directory = tempfile::tempdir_in(".")?;
-//! # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+//! # let engine = Engine::open(directory.path())?;
 //! # let orders = engine.open_partition(&"orders/0".parse()?).await?;
 //! # let invoices = engine.open_partition(&"invoices/0".parse()?).await?;
 //! # let audit = engine.open_partition(&"audit/0".parse()?).await?;

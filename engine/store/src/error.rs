@@ -112,6 +112,9 @@ pub enum ChangeError {
         /// The I/O error that stopped the partition.
         error: Arc<DiskError>,
     },
+    /// The engine is a `LocalEngine` of another thread. Nothing was done.
+    #[error("a `LocalEngine` takes calls only from the thread that opened it")]
+    OtherThread,
     /// The partition or the engine is closed.
     #[error("the partition is closed")]
     Closed,
@@ -225,6 +228,9 @@ pub enum ReadError {
     /// An I/O operation on the device failed.
     #[error("{0}")]
     Disk(Arc<DiskError>),
+    /// The engine is a `LocalEngine` of another thread. Nothing was done.
+    #[error("a `LocalEngine` takes calls only from the thread that opened it")]
+    OtherThread,
     /// The partition or the engine is closed.
     #[error("the partition is closed")]
     Closed,

@@ -91,6 +91,7 @@ impl EngineStarter {
             let config = EngineConfig { rules: self.context.addresses().options().rules, ..config };
             return Engine::open_on(environments, config).await.map_err(NodeError::Open);
         }
+        palisade_engine::io::raise_open_files();
         match host::task::spawn_blocking(move || Engine::open_with_clock(config, clock)).await {
             Ok(opened) => opened.map_err(NodeError::Open),
             Err(_ended) => Err(NodeError::Stopped),

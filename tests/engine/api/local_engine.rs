@@ -7,7 +7,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use palisade_engine::blocking::{LocalEngine, Partition};
-use palisade_engine::error::OpenError;
+use palisade_engine::error::{
+    AppendError, ChangeError, CloseError, CreateError, OpenError, ReadError,
+};
 use palisade_engine::{AppendOptions, Durability, EngineConfig, IoChoice, Offset, blocking};
 
 use crate::support::{batch, config, name, scratch};
@@ -116,7 +118,7 @@ fn engines_of_one_thread_are_locked_and_closed_separately() {
     append(&orders, b"tea");
 
     let refused = LocalEngine::open(directories[0].path());
-    drop(first);
+    first.close().unwrap();
 
     assert!(matches!(refused, Err(OpenError::Locked { .. })), "{refused:?}");
     assert!(orders.append(batch(&["late"]), AppendOptions::default()).is_err());
@@ -130,13 +132,43 @@ fn calls_from_outside_the_loop_are_served_when_the_thread_waits() {
     let (_engine, orders) = open(directory.path());
     let early = orders.as_async().append(batch(&["early"]), AppendOptions::default());
     assert_eq!(early.wait().unwrap().base_offset, Offset(0));
+}
 
-    let other = orders.clone();
-    let writer = std::thread::spawn(move || append(&other, b"other"));
-    let followed = orders.follow(Offset(1)).next().unwrap().unwrap();
+#[test]
+fn calls_from_another_thread_fail_at_once() {
+    let directory = scratch();
+    let (engine, orders) = open(directory.path());
+    let shared = blocking::Engine::clone(&engine);
 
-    assert_eq!(followed.value(), "other");
-    assert_eq!(writer.join().unwrap(), Offset(1));
+    let calls = || {
+        let appended = orders.append(batch(&["other"]), AppendOptions::default());
+        assert!(matches!(appended, Err(AppendError::OtherThread)), "{appended:?}");
+        assert!(matches!(orders.get(Offset(0)), Err(ReadError::OtherThread)));
+        assert!(matches!(
+            blocking::wait(orders.as_async().settings()),
+            Err(ReadError::OtherThread)
+        ));
+        assert!(matches!(orders.trim(Offset(0)), Err(ChangeError::OtherThread)));
+        assert!(matches!(shared.open_partition(&name("new/0")), Err(CreateError::OtherThread)));
+        assert!(matches!(shared.close(), Err(CloseError::OtherThread)));
+    };
+    std::thread::scope(|scope| scope.spawn(calls).join().unwrap());
+
+    assert_eq!(append(&orders, b"tea"), Offset(0));
+}
+
+#[test]
+fn partition_keeps_its_engine_open_and_the_last_one_closes_it() {
+    let directory = scratch();
+    let orders = open(directory.path()).1;
+    let accepted = AppendOptions { durability: Durability::Accepted, ..AppendOptions::default() };
+
+    append(&orders, b"tea");
+    assert_eq!(values(&orders), [b"tea"]);
+    orders.append(batch(&["pie"]), accepted).unwrap();
+    drop(orders);
+
+    assert_eq!(values(&open(directory.path()).1), [b"tea", b"pie"]);
 }
 
 #[test]
@@ -158,7 +190,7 @@ fn engine_that_is_dropped_inside_a_wait_closes_when_the_wait_ends() {
         let (engine, orders) = open(directory.path());
         assert_eq!(append(&orders, b"tea"), Offset(earlier as u64));
         let work = async move {
-            let _engine = engine;
+            let _handles = (engine, orders);
             assert!(!panics, "a mistake of the caller");
         };
         let ended = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| blocking::wait(work)));

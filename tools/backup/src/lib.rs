@@ -12,7 +12,7 @@
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let directory = tempfile::tempdir_in(".")?;
-//! # let at = |name| Engine::builder(directory.path().join(name)).shards(1).io(IoChoice::Auto);
+//! # let at = |name| Engine::builder(directory.path().join(name));
 //! # let engine = at("old").open()?;
 //! # let new_engine = at("new").open()?;
 //! let orders = engine.open_partition(&"orders/0".parse()?).await?;

@@ -246,7 +246,8 @@ fn config_of(args: NodeRunArgs) -> anyhow::Result<(NodeConfig, NodeOptions)> {
     options.advertise_admin = advertised_admin(config.admin_listen, advertise_admin, advertise)?;
     config.rack = args.rack.unwrap_or_default();
     options.host = args.host.filter(|host| !host.is_empty());
-    config.shards = args.shards.unwrap_or_else(|| EngineConfig::new(&config.data_directory).shards);
+    config.shards =
+        args.shards.unwrap_or_else(|| EngineConfig::new(&config.data_directory).shard_per_core());
     config.pin_shards = !args.unpinned;
     options.allows_unflushed_syncs = args.allow_unflushed_syncs;
     options.polling_gap = args.no_polling.then_some(Duration::ZERO);

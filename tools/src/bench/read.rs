@@ -7,7 +7,6 @@ use anyhow::Context;
 use futures_executor::block_on;
 use futures_util::{StreamExt, TryStreamExt};
 use palisade_cli::bench::{CommonArgs, ReadArgs};
-use palisade_engine::error::AppendError;
 use palisade_engine::{AppendOptions, Engine, Partition, RecordBatch};
 use palisade_raw_ring::Host;
 

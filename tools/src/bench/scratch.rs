@@ -84,7 +84,9 @@ impl Scratch {
     pub(crate) fn open(&self, name: &str, common: &CommonArgs) -> anyhow::Result<Engine> {
         let directory = self.join(name);
         let arena = usize::try_from(common.arena).context("--arena")?;
+        palisade_engine::io::raise_open_files();
         let opened = Engine::builder(&directory)
+            .pin_shards(true)
             .shards(common.shards.into())
             .arena_bytes(arena)
             .io(common.io.into())

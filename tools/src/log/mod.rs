@@ -39,6 +39,7 @@ fn builder_of(directory: &Path, disk: DiskArgs) -> EngineBuilder {
 /// Opens a directory. If it is in use, belongs to another cluster or cannot be written, the error
 /// is a refusal.
 fn open_engine(directory: &Path, builder: EngineBuilder) -> anyhow::Result<Engine> {
+    palisade_engine::io::raise_open_files();
     builder.open().map_err(|error| {
         if let OpenError::UnflushedSyncs(unflushed) = &error {
             anyhow!(Refusal::of_unflushed(unflushed))

@@ -52,7 +52,8 @@ pub(super) enum Tasks {
 
 impl PalisadeLog {
     pub(super) fn open(directory: &Path, work: &Work) -> Result<PalisadeLog> {
-        PalisadeLog::on(Engine::builder(directory).shards(1).open()?, work)
+        palisade_engine::io::raise_open_files();
+        PalisadeLog::on(Engine::builder(directory).pin_shards(true).open()?, work)
     }
 
     fn on(engine: Engine, work: &Work) -> Result<PalisadeLog> {

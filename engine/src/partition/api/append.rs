@@ -202,6 +202,9 @@ pub enum AppendError {
         /// The I/O error that stopped the partition.
         error: Arc<DiskError>,
     },
+    /// The engine is a `LocalEngine` of another thread. Nothing was done.
+    #[error("a `LocalEngine` takes calls only from the thread that opened it")]
+    OtherThread,
     /// The partition or the engine is closed.
     #[error("the partition is closed")]
     Closed,

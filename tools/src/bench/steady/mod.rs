@@ -8,7 +8,7 @@ use std::thread::ScopedJoinHandle;
 
 use anyhow::{Context, ensure};
 use futures_executor::block_on;
-use futures_util::{StreamExt, TryStreamExt};
+use futures_util::{StreamExt, TryFutureExt, TryStreamExt};
 use palisade_cli::bench::SteadyArgs;
 use palisade_engine::id::Offset;
 use palisade_engine::{Engine, Partition, PartitionSettings, Setting, ShardLimits};
@@ -18,7 +18,7 @@ use self::live_stream::LiveStream;
 use self::report::{Results, SteadyReport};
 use super::consumer::Consumer;
 use super::meter::{Measured, Meter, Point, Round, Stop};
-use super::read::{FILL_IN_FLIGHT, append_retrying};
+use super::read::FILL_IN_FLIGHT;
 use super::recorder::Recorder;
 use super::scratch::{Scratch, allocate_first_segments, close, create, disk_bytes, find, settle};
 use super::traffic::{Batches, Traffic};
@@ -96,7 +96,9 @@ impl Steady<'_> {
         let traffic = Traffic::new(&self.batches, partitions.len(), self.args.skew);
         let appends = (0..bytes.div_ceil(self.batches.mean_record_bytes())).map(|_| {
             let append = traffic.next();
-            append_retrying(&partitions[append.partition], &append.batch.records)
+            partitions[append.partition]
+                .append(append.batch.records.clone(), Default::default())
+                .map_ok(drop)
         });
         let appends = futures_util::stream::iter(appends).buffer_unordered(FILL_IN_FLIGHT);
         block_on(appends.try_collect::<()>()).with_context(|| format!("filling {name}"))?;
