@@ -30,9 +30,7 @@ use palisade_benches::scratch::Scratch;
 use palisade_benches::stopwatch::{Stopwatch, pause, quantile};
 use palisade_engine::id::BLOCK_BYTES;
 use palisade_engine::status::ShardMetrics;
-use palisade_engine::{
-    AppendOptions, Durability, Engine, PartitionSettings, RecordBatch, ShardLimits,
-};
+use palisade_engine::{AppendOptions, Durability, PartitionSettings, RecordBatch, ShardLimits};
 
 /// The same size as the engine's segments here, so that both sides stay within pre-written blocks.
 const FILE_BYTES: u64 = 256 << 20;

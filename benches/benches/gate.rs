@@ -23,7 +23,7 @@ use palisade_engine::cluster::{Coordinator, Descriptor, Grant, Lease, Member, Po
 use palisade_engine::id::{Epoch, NodeId, PartitionId, PartitionIndex, StreamId};
 use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::Clock;
-use palisade_engine::{Engine, PartitionSettings, PartitionSpec};
+use palisade_engine::{PartitionSettings, PartitionSpec};
 use palisade_engine_io::admission_clock::AdmissionClock;
 use palisade_engine_protocol::{LeaseRule, LeaseTerm, Ownership, SharedLease, Standing};
 

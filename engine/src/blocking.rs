@@ -41,7 +41,7 @@ use palisade_engine_store::{ChangeError, ReadError};
 
 pub use self::local_engine::LocalEngine;
 use self::thread_loop::ThreadLoop;
-pub use self::transactions::{Transaction, TransactionalProducer, Transactions};
+pub use self::transactions::{Transaction, TransactionalProducer};
 use crate::handles::{
     CloseError, CloseReport, CreateError, EngineConfig, Offsets, OpenError, RecordStream,
 };

@@ -1,4 +1,5 @@
-//! The errors of the engine, one enum for each kind of operation.
+//! The errors of the engine, one enum for each kind of operation. Each converts into
+//! [`Error`](crate::Error).
 //!
 //! | operation | error |
 //! |---|---|
@@ -14,6 +15,8 @@
 //! [`AppendError::Unknown`] means that the batch may or may not be in the log.
 //! [`cluster`](crate::cluster), [`compaction`](crate::compaction) and [`offline`](crate::offline)
 //! have their own errors.
+
+pub(crate) mod any;
 
 #[doc(inline)]
 pub use crate::handles::{CloseError, CreateError, OpenError, SpawnError};

@@ -1,13 +1,13 @@
 //! The positions of consumer groups in one stream, stored as [keyed state](crate::keyed).
 //!
 //! ```
-//! use palisade_engine::groups::{GroupError, Groups};
+//! use palisade_engine::groups::GroupError;
 //! # use palisade_engine::*;
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let directory = tempfile::tempdir_in(".")?;
 //! # let engine = Engine::open(directory.path())?;
-//! let groups = Groups::open(engine.open_partition(&"orders-groups/0".parse()?).await?).await?;
+//! let groups = engine.groups("orders").await?;
 //! let first = groups.join("billing", vec![0]).await?;
 //! groups.commit("billing", first.generation, vec![(0, Offset(7))]).await?;
 //!
@@ -31,15 +31,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use palisade_engine_format::id::{Epoch, Offset, PartitionId, PartitionName};
+use palisade_engine_format::id::{Epoch, Offset, PartitionIndex, PartitionName, StreamName};
 use palisade_engine_format::transaction::{Decision, TransactionId};
+use palisade_engine_format::usage::Usage;
 
 use self::pending::Pending;
 use self::stored_group::{
     Change, POSITION, StoredGroup, checked_name, decode, encode, position_key, prefix, split_key,
 };
-use self::ticket::Ends;
-use crate::handles::Partition;
+use crate::handles::{Engine, Partition};
 use crate::keyed::StateError;
 use crate::keyed::entry::Purpose;
 use crate::keyed::table::Table;
@@ -73,9 +73,6 @@ pub struct Groups {
     order: Option<CommitOrder>,
     /// The epoch to store with the position in each partition.
     epochs: BTreeMap<u32, Epoch>,
-    /// The partition that stores the positions.
-    storage: Arc<(PartitionId, PartitionName)>,
-    ends: Arc<Ends>,
     /// The transaction that changes wait for, and its ticket.
     transaction: Option<(TransactionId, u32)>,
 }
@@ -140,6 +137,25 @@ pub enum GroupError {
     State(#[from] StateError),
 }
 
+impl Engine {
+    /// Returns the consumer groups of a stream. They live in partition 0 of the stream
+    /// `{stream}-groups`, unless partition 0 of `stream` itself holds groups.
+    ///
+    /// # Errors
+    ///
+    /// As for [`state`](Self::state).
+    pub async fn groups(&self, stream: &str) -> Result<Groups, StateError> {
+        let first_of = |stream: &str| {
+            StreamName::new(stream).map(|stream| PartitionName { stream, index: PartitionIndex(0) })
+        };
+        let mut name = first_of(stream)?;
+        if self.find(&name).is_none_or(|log| log.usage() != Usage::State(Purpose::Groups)) {
+            name = first_of(&format!("{stream}-groups"))?;
+        }
+        Groups::open(self.open_partition(&name).await?).await
+    }
+}
+
 impl Groups {
     /// Loads the positions from the partition that stores them.
     ///
@@ -148,11 +164,9 @@ impl Groups {
     /// As for [`KeyedState::open`](crate::keyed::KeyedState::open).
     pub async fn open(partition: Partition) -> Result<Groups, StateError> {
         let state = TableHandle::open(&partition, Purpose::Groups).await?;
-        let storage = Arc::new((partition.id(), partition.name().clone()));
         let view = Arc::default();
-        let ends = Arc::default();
         let epochs = BTreeMap::new();
-        let groups = Groups { state, view, order: None, epochs, storage, ends, transaction: None };
+        let groups = Groups { state, view, order: None, epochs, transaction: None };
         groups.drop_foreign_pending().await?;
         Ok(groups)
     }
@@ -188,15 +202,15 @@ impl Groups {
     /// The group is created if it does not exist.
     ///
     /// If a [transaction](crate::transactions) has stored one of the positions, the call waits for
-    /// that transaction's end. After a restart, that needs its `Transactions` to be opened first.
+    /// that transaction's end.
     ///
     /// # Errors
     ///
     /// [`GroupError::BadName`] or [`GroupError::State`].
     pub async fn join(&self, group: &str, partitions: Vec<u32>) -> Result<Joined, GroupError> {
-        let storage = self.storage.0.stream;
+        let storage = self.partition().id().stream;
         loop {
-            let settled = self.ends.settled.notified();
+            let settled = self.state.ends.settled.notified();
             let partitions = partitions.clone();
             // Even a join that must wait fences, so that no further transaction comes in between.
             let join = self.write(group, Overwrites::No, move |stored, generation| {
@@ -309,7 +323,7 @@ impl Groups {
     ///
     /// [`GroupError::NotFound`], and those of [`join`](Self::join).
     pub async fn delete(&self, group: &str) -> Result<(), GroupError> {
-        let storage = self.storage.0.stream;
+        let storage = self.partition().id().stream;
         self.change(group, move |stored, generation| {
             let mut all = Pending { table: stored.table, storage }.partitions(stored.name);
             all.extend(stored.partitions());
@@ -371,7 +385,7 @@ impl Groups {
     /// As for [`join`](Self::join).
     pub async fn pending(&self, group: &str) -> Result<BTreeSet<u32>, GroupError> {
         let name = checked_name(group)?;
-        let storage = self.storage.0.stream;
+        let storage = self.partition().id().stream;
         let list = move |table: &Table| Pending { table, storage }.partitions(&name);
         Ok(self.state.read(Freshness::Latest, list).await?)
     }
@@ -379,7 +393,7 @@ impl Groups {
     /// Returns a ticket for one transaction. Only a broker with a coordinator of its own needs it.
     #[must_use]
     pub fn ticket(&self) -> GroupTicket {
-        GroupTicket { groups: self.clone(), generation: self.ends.recent().generation() }
+        GroupTicket { groups: self.clone(), generation: self.state.ends.recent().generation() }
     }
 
     /// Applies or drops the positions of a transaction. This is the coordinator's call, and may be
@@ -393,24 +407,20 @@ impl Groups {
         id: TransactionId,
         decision: Decision,
     ) -> Result<(), StateError> {
-        let storage = self.storage.0.stream;
-        self.ends.recent().note(id);
+        let storage = self.partition().id().stream;
+        self.state.ends.recent().note(id);
         let step = move |task: &mut TableTask| {
             task.write(&Pending { table: task.table(), storage }.end(id, decision))?;
             task.use_reserve();
             Ok::<_, StateError>(Pending { table: task.table(), storage }.has_any(id))
         };
         while self.state.run(step).await?? {}
-        self.ends.settled.notify_waiters();
+        self.state.ends.settled.notify_waiters();
         Ok(())
     }
 
-    pub(crate) fn is_same_state(&self, other: &Groups) -> bool {
-        Arc::ptr_eq(&self.ends, &other.ends)
-    }
-
-    pub(crate) fn storage(&self) -> &(PartitionId, PartitionName) {
-        &self.storage
+    pub(crate) fn partition(&self) -> &Partition {
+        self.state.task().partition()
     }
 
     /// Returns whether the state has closed, after which every call fails.
@@ -424,7 +434,7 @@ impl Groups {
         self.state.task().closed().await
     }
 
-    /// Finishes the calls so far, and closes the state for all clones of this handle.
+    /// Finishes the calls so far, and closes the state for all its handles.
     pub async fn close(&self) {
         self.state.task().close().await;
     }
@@ -438,7 +448,7 @@ impl Groups {
         decide: impl FnOnce(&StoredGroup<'_>, u64) -> Decided<T> + Send + 'static,
     ) -> Result<T, GroupError> {
         let answer = self.write(group, Overwrites::Pending, decide).await?;
-        self.ends.settled.notify_waiters();
+        self.state.ends.settled.notify_waiters();
         Ok(answer)
     }
 
@@ -449,8 +459,11 @@ impl Groups {
         decide: impl FnOnce(&StoredGroup<'_>, u64) -> Decided<T> + Send + 'static,
     ) -> Result<T, GroupError> {
         let name = checked_name(group)?;
-        let Groups { view, order, epochs, ends, transaction, .. } = self.clone();
-        let storage = self.storage.0.stream;
+        let Groups { order, transaction, .. } = *self;
+        let view = self.view.clone();
+        let epochs = self.epochs.clone();
+        let ends = self.state.ends.clone();
+        let storage = self.partition().id().stream;
         let change = move |task: &mut TableTask| {
             let stored = StoredGroup::new(&name, task.table(), &view);
             // Generations are compared only for equality, so any stored counter has a successor.
@@ -477,8 +490,7 @@ impl Groups {
             }
             let pending = Pending { table: task.table(), storage };
             if let Some((id, ticket)) = transaction {
-                let recent = ends.recent();
-                if recent.has_ended(id) || !recent.is_valid(ticket) {
+                if !ends.admits(id, ticket) {
                     return Err(GroupError::TransactionEnded);
                 }
                 changes.append(&mut checks);
@@ -497,7 +509,7 @@ impl Groups {
 
     /// Deletes the pending positions that a restored backup has brought along.
     async fn drop_foreign_pending(&self) -> Result<(), StateError> {
-        let storage = self.storage.0.stream;
+        let storage = self.partition().id().stream;
         let find = move |table: &Table| Pending { table, storage }.foreign(STEP_KEYS_MAX.into());
         while let changes = self.state.read(Freshness::Known, find).await?
             && !changes.is_empty()

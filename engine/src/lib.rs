@@ -54,13 +54,13 @@
 //! | read or follow many partitions | [`Subscription`] |
 //! | seek by time | [`Partition::offset_at`], [`Partition::offset_at_timestamp`] |
 //! | delete old records | [`Partition::trim`], [`Partition::set`] |
-//! | keep small keyed state, or consumer positions | [`keyed`], [`groups`] |
-//! | append to several partitions, all or nothing | [`transactions`] |
+//! | keep small keyed state, or consumer positions | [`Engine::state`], [`Engine::groups`] |
+//! | append to several partitions, all or nothing | [`Engine::producer`], [`transactions`] |
 //! | hand records to competing consumers | [`queue`] |
 //! | work without an async runtime | [`blocking`] |
 //! | serve another protocol | [`RecordBatch::opaque`], [`Sequences`], [`io::ByteStream`] |
 //! | follow changes of ownership | [`Engine::ownership_events`], [`Partition::in_epoch`] |
-//! | handle errors | [`error`] |
+//! | handle errors | [`Error`], [`error`] |
 //! | export metrics | [`status`] |
 //! | replicate and fence partitions under a coordinator | [`cluster`] |
 //! | verify or read a directory without an engine | [`offline`] |
@@ -94,6 +94,8 @@ mod partition;
 mod replica;
 mod shard;
 
+#[doc(inline)]
+pub use crate::error::any::{Error, ErrorKind};
 #[doc(inline)]
 pub use crate::handles::{
     ARENA_BYTES_MIN, Append, AppendMany, AppendQueue, Appender, Delivery, Engine, EngineBuilder,

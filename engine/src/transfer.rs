@@ -15,7 +15,6 @@ use crate::handles::{Engine, Gate};
 use crate::keyed::{StateError, entry};
 use crate::partition::TruncationWatch;
 pub use crate::queue::unfinished::{QueueReplay, UnfinishedJobs};
-use crate::transactions::commit_hold::CommitHold;
 pub use crate::transactions::commit_hold::Held;
 use crate::{
     AppendOptions, Isolation, Offset, Partition, RECORDS_PER_BATCH_MAX, Read, RecordBatch,
@@ -151,14 +150,7 @@ pub fn stable_offset(partition: &Partition) -> Option<Offset> {
 ///
 /// A coordinator cannot read its state.
 pub async fn hold_commits(engine: &Engine, length: Duration) -> Result<Vec<Held>, StateError> {
-    let mut all = Vec::new();
-    for coordinator in engine.coordinators().all::<CommitHold>() {
-        match coordinator.hold(length).await {
-            Err(StateError::Closed) => {}
-            held => all.push(held?),
-        }
-    }
-    Ok(all)
+    crate::transactions::hold_commits(engine, length).await
 }
 
 /// Prepares a node's replicas of a stream for [`AppendTimes::Original`]. Call it before each grant.

@@ -5,6 +5,7 @@
 //! palisade-tests --test simulation
 //! crash`. To run many seeds, set `PALISADE_SIMULATION_SEED=1000..9000`.
 
+mod careless;
 mod cluster;
 mod crash_everywhere;
 mod faults_everywhere;

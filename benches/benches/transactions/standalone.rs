@@ -10,7 +10,7 @@ use palisade_benches::load::{
 use palisade_benches::ratio::{RatioTable, is_wanted, scaled};
 use palisade_benches::scratch::Scratch;
 use palisade_benches::stopwatch::{Stopwatch, quantile};
-use palisade_engine::transactions::{TransactionalProducer, Transactions};
+use palisade_engine::transactions::TransactionalProducer;
 use palisade_engine::{AppendOptions, Isolation, Offset, Partition, PartitionSettings, Producer};
 
 use super::row;
@@ -135,9 +135,7 @@ pub(crate) fn measure(table: &mut RatioTable) {
         block_on(log.engine.open_partition(&name.parse().expect("it is valid")))
             .expect("free space")
     };
-    let transactions = block_on(Transactions::open(&log.engine, open("transactions/0"), []));
-    let transactions = transactions.expect("the state is new");
-    let mut producer = block_on(transactions.producer("bench")).expect("free space");
+    let mut producer = block_on(log.engine.producer("bench")).expect("free space");
 
     let small = create_partitions(&log.engine, 4);
     table.alternate(
@@ -193,6 +191,5 @@ pub(crate) fn measure(table: &mut RatioTable) {
             || block_on(milliseconds_to_end(&aborted, Isolation::Raw)),
         );
     }
-    block_on(transactions.close());
     log.close();
 }

@@ -56,6 +56,8 @@ pub mod table;
 mod time;
 #[doc(hidden)]
 pub mod transaction;
+#[doc(hidden)]
+pub mod usage;
 pub mod watermarks;
 
 pub use batch::{

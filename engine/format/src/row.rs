@@ -1,6 +1,6 @@
-//! A row of a table: a checkpoint, the log's transactions, the compaction state, and an index of
-//! the log's client timestamps. All but the checkpoint are optional. Release 0.2.0 ignores the last
-//! two, and drops them when it writes the row.
+//! A row of a table: a checkpoint, the log's transactions, the compaction state, an index of the
+//! log's client timestamps, and the partition's usage. All but the checkpoint are optional. A
+//! release that does not know one of the last three ignores it, and drops it when it writes the row.
 //!
 //! | bytes | field after the checkpoint |
 //! |---|---|
@@ -8,6 +8,7 @@
 //! | 1 + n | 2, and the compaction state (`compaction/state.rs`) |
 //! | 1 | 1, for this kind of index |
 //! | 4 + n x 24 | spans: end offset, highest timestamp, largest lead (signed) |
+//! | 1 + 1 | 4, and the usage: 0 for records, or the purpose of the state (`usage.rs`) |
 //!
 //! The highest values mean unknown, as do the offsets after the last span.
 
@@ -20,10 +21,12 @@ use crate::WallTime;
 use crate::compaction::CompactionState;
 use crate::id::Offset;
 use crate::transaction::Spans;
+use crate::usage::Usage;
 
 const TIMESTAMP_INDEX: u8 = 1;
 const COMPACTION_STATE: u8 = 2;
 const TRANSACTIONS: u8 = 3;
+const USAGE: u8 = 4;
 const SPAN_BYTES: usize = 24;
 
 /// The part of a row after the checkpoint.
@@ -32,6 +35,7 @@ pub struct RowTail {
     pub transactions: Option<Box<Spans>>,
     pub compaction: Option<Box<CompactionState>>,
     pub spans: Vec<TimestampSpan>,
+    pub usage: Usage,
 }
 
 /// Upper bounds for the batches between the previous span and `end`.
@@ -55,7 +59,7 @@ pub fn truncate_spans(spans: &mut Vec<TimestampSpan>, end: Offset) {
 
 /// Encodes a row. Offsets beyond the checkpoint's end may be used again, so they are not indexed.
 pub fn encode_row(checkpoint: &Checkpoint, tail: RowTail) -> EncodedRow {
-    let RowTail { transactions, compaction, mut spans } = tail;
+    let RowTail { transactions, compaction, mut spans, usage } = tail;
     let envelope = if transactions.is_some() { WITH_TRANSACTIONS } else { ENVELOPE };
     encode_checkpoint(envelope, checkpoint, |fields| {
         if let Some(transactions) = transactions {
@@ -69,6 +73,10 @@ pub fn encode_row(checkpoint: &Checkpoint, tail: RowTail) -> EncodedRow {
         truncate_spans(&mut spans, checkpoint.next_offset);
         if !spans.is_empty() {
             encode_spans(fields, &spans);
+        }
+        if let Some(usage) = usage.to_byte() {
+            fields.u8(USAGE);
+            fields.u8(usage);
         }
     })
 }
@@ -89,7 +97,14 @@ pub fn tail_of_row(row: &[u8]) -> Result<RowTail, FormatError> {
     let mut fields = FieldReader::at(row.get(start..).unwrap_or_default(), 0, Structure::Table);
     let transactions = decode_part(&mut fields, TRANSACTIONS, Spans::decode)?;
     let compaction = decode_part(&mut fields, COMPACTION_STATE, CompactionState::decode)?;
-    Ok(RowTail { transactions, compaction, spans: decode_spans(fields.rest())? })
+    let spans = decode_spans(&mut fields)?;
+    let usage = decode_part(&mut fields, USAGE, decode_usage)?.map_or(Usage::Unknown, |it| *it);
+    Ok(RowTail { transactions, compaction, spans, usage })
+}
+
+fn decode_usage(fields: &mut FieldReader<'_>) -> Result<Usage, FormatError> {
+    let byte = fields.u8()?;
+    Usage::from_byte(byte).ok_or_else(|| fields.refuse("usage", byte.into()))
 }
 
 /// Decodes the next part if it is of this `kind`.
@@ -105,11 +120,11 @@ fn decode_part<T>(
     Ok(Some(Box::new(decode(fields)?)))
 }
 
-fn decode_spans(bytes: &[u8]) -> Result<Vec<TimestampSpan>, FormatError> {
-    if bytes.first() != Some(&TIMESTAMP_INDEX) {
+fn decode_spans(fields: &mut FieldReader<'_>) -> Result<Vec<TimestampSpan>, FormatError> {
+    if fields.rest().first() != Some(&TIMESTAMP_INDEX) {
         return Ok(Vec::new());
     }
-    let mut fields = FieldReader::at(bytes, 1, Structure::Table);
+    fields.u8()?;
     let spans = fields.list(SPAN_BYTES, |fields| {
         let end = Offset(fields.u64()?);
         let timestamp_max = WallTime(fields.u64()?);
@@ -139,7 +154,20 @@ mod tests {
         encode_spans(&mut fields, &spans);
 
         crate::assert_golden("timestamp_index.v1.bin", &fields.bytes);
-        assert_eq!(decode_spans(&fields.bytes), Ok(spans));
-        assert!(decode_spans(&fields.bytes[..30]).is_err());
+        let decode = |bytes| decode_spans(&mut FieldReader::at(bytes, 0, Structure::Table));
+        assert_eq!(decode(&fields.bytes), Ok(spans));
+        assert!(decode(&fields.bytes[..30]).is_err());
+    }
+
+    #[test]
+    fn usage_keeps_its_bytes_at_the_end_of_the_row() {
+        let checkpoint = crate::checkpoint::tests::checkpoint(1);
+        let usage = Usage::State(crate::usage::Purpose::Groups);
+
+        let row = encode_row(&checkpoint, RowTail { usage, ..RowTail::default() });
+
+        assert_eq!(row.whole(), [&checkpoint.encode()[..], &[4, 3]].concat());
+        assert_eq!(tail_of_row(&row.whole()).unwrap().usage, usage);
+        assert_eq!(tail_of_row(&checkpoint.encode()).unwrap().usage, Usage::Unknown);
     }
 }

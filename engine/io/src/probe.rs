@@ -408,8 +408,9 @@ mod tests {
 
     #[test]
     fn open_file_limit_is_raised_to_the_hard_limit() {
-        let raised = raise_open_files();
+        raise_open_files();
 
-        assert_eq!(raised, getrlimit(Resource::Nofile).maximum);
+        let limit = getrlimit(Resource::Nofile);
+        assert_eq!(limit.current, limit.maximum);
     }
 }

@@ -7,22 +7,21 @@ use palisade_engine_format::id::Offset;
 
 use super::{Engine, Partition, wait};
 use crate::groups::Groups;
+use crate::keyed::{KeyedState, StateBatch};
 use crate::partition::Appended;
-use crate::transactions::{self, TransactionError};
+use crate::transactions::{self, Decision, TransactionError};
 
-/// A blocking [`transactions::Transactions`]. Its calls fail as their namesakes do.
+/// A blocking [`transactions::TransactionalProducer`]. Its calls fail as their namesakes do.
 ///
 /// ```
 /// use palisade_engine::{Offset, RecordBatch, blocking};
 ///
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let directory = tempfile::tempdir_in(".")?;
-/// # let builder = palisade_engine::Engine::builder(directory.path());
-/// # let engine = blocking::Engine::from(builder.open()?);
+/// let engine = blocking::Engine::open(directory.path())?;
 /// let debits = engine.open_partition(&"debits/0".parse()?)?;
 /// let credits = engine.open_partition(&"credits/0".parse()?)?;
-/// let log = engine.open_partition(&"transactions/0".parse()?)?;
-/// let mut producer = blocking::Transactions::open(&engine, log, [])?.producer("teller")?;
+/// let mut producer = engine.producer("teller")?;
 ///
 /// let mut transfer = producer.begin();
 /// transfer.append(&debits, RecordBatch::single(b"ann -5")?)?;
@@ -34,10 +33,6 @@ use crate::transactions::{self, TransactionError};
 /// # Ok(())
 /// # }
 /// ```
-#[derive(Clone, Debug)]
-pub struct Transactions(transactions::Transactions);
-
-/// A blocking [`transactions::TransactionalProducer`].
 #[derive(Debug)]
 pub struct TransactionalProducer(transactions::TransactionalProducer);
 
@@ -46,24 +41,8 @@ pub struct TransactionalProducer(transactions::TransactionalProducer);
 #[must_use = "a transaction that is dropped is aborted"]
 pub struct Transaction<'a>(transactions::Transaction<'a>);
 
-#[expect(clippy::missing_errors_doc, reason = "the type's documentation covers them")]
-impl Transactions {
-    /// Loads the state from `log`, and ends the transactions of the last run.
-    pub fn open(
-        engine: &Engine,
-        log: Partition,
-        groups: impl IntoIterator<Item = Groups>,
-    ) -> Result<Transactions, TransactionError> {
-        let groups = Vec::from_iter(groups);
-        wait(transactions::Transactions::open(&engine.0, log.0, groups)).map(Transactions)
-    }
-
-    /// Returns the asynchronous handle, which has all other calls.
-    #[must_use]
-    pub fn as_async(&self) -> &transactions::Transactions {
-        &self.0
-    }
-
+#[expect(clippy::missing_errors_doc, reason = "they are those of the asynchronous calls")]
+impl Engine {
     /// Starts the producer with the transactional id `name`, and fences its predecessor.
     pub fn producer(&self, name: &str) -> Result<TransactionalProducer, TransactionError> {
         wait(self.0.producer(name)).map(TransactionalProducer)
@@ -75,11 +54,21 @@ impl Transactions {
         name: &str,
         timeout: Duration,
     ) -> Result<TransactionalProducer, TransactionError> {
-        wait(self.0.producer_with_timeout(name, timeout)).map(TransactionalProducer)
+        let transactions = wait(self.0.transactions())?;
+        wait(transactions.producer_with_timeout(name, timeout)).map(TransactionalProducer)
     }
 }
 
 impl TransactionalProducer {
+    /// Returns how the last transaction has ended.
+    ///
+    /// # Errors
+    ///
+    /// As for [`transactions::TransactionalProducer::outcome`].
+    pub fn outcome(&mut self) -> Result<Decision, TransactionError> {
+        wait(self.0.outcome())
+    }
+
     /// Begins a transaction.
     pub fn begin(&mut self) -> Transaction<'_> {
         Transaction(self.0.begin())
@@ -104,6 +93,21 @@ impl Transaction<'_> {
         batch: RecordBatch,
     ) -> Result<Appended, TransactionError> {
         wait(self.0.append(&partition.0, batch))
+    }
+
+    /// Appends a batch if the partition has no record from `expected` on.
+    pub fn append_at(
+        &mut self,
+        partition: &Partition,
+        expected: Offset,
+        batch: RecordBatch,
+    ) -> Result<Appended, TransactionError> {
+        wait(self.0.append_at(&partition.0, expected, batch))
+    }
+
+    /// Applies a batch to keyed state, if the transaction commits.
+    pub fn write(&mut self, state: &KeyedState, batch: StateBatch) -> Result<(), TransactionError> {
+        wait(self.0.write(state, batch))
     }
 
     /// Submits a batch. The commit waits for it.

@@ -128,7 +128,7 @@ impl Groups {
     ///
     /// Returns a [`StateError`] if the state has closed.
     pub async fn waiting_groups(&self) -> Result<BTreeSet<(String, TransactionId)>, StateError> {
-        let storage = self.storage.0.stream;
+        let storage = self.partition().id().stream;
         let list = move |table: &Table| Pending { table, storage }.waiting_groups();
         self.state.read(Freshness::Known, list).await
     }

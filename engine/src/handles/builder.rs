@@ -86,7 +86,7 @@ impl EngineBuilder {
     /// Sets the segment sizes and retention of partitions that [`Engine::open_partition`] creates.
     ///
     /// Existing partitions keep their settings; change those with
-    /// [`Partition::alter`](super::Partition::alter).
+    /// [`Engine::open_partition_with`]. A partition that holds state gets no retention limits.
     #[must_use]
     pub fn settings(mut self, settings: PartitionSettings) -> EngineBuilder {
         self.config.settings = settings;

@@ -13,6 +13,12 @@ use crate::shard::{CreateError, OnOpened, PartitionRecord, Request};
 
 type Opened = Result<Arc<PartitionRecord>, CreateError>;
 
+/// Lets retention handle a partition whose settings the program has had the chance to state.
+fn opened(partition: Partition) -> Partition {
+    partition.record.status.set_opened();
+    partition
+}
+
 impl Engine {
     /// Durably creates a partition with the given id and settings, or returns the existing
     /// partition with this id and name.
@@ -31,10 +37,11 @@ impl Engine {
     /// - Any other [`CreateError`]: as for [`open_partition`](Self::open_partition).
     pub async fn create_partition(&self, spec: PartitionSpec) -> Result<Partition, CreateError> {
         let reserve = |catalog: &mut Catalog| catalog.find_or_reserve_id(&spec.name, spec.id);
-        match self.shared.catalog_mut(reserve)? {
-            Entry::Found(record) => self.reopen_if_ended(record).await,
-            Entry::Reserved(_) => self.create_reserved(spec).await,
-        }
+        let partition = match self.shared.catalog_mut(reserve)? {
+            Entry::Found(record) => self.reopen_if_ended(record).await?,
+            Entry::Reserved(_) => self.create_reserved(spec).await?,
+        };
+        Ok(opened(partition))
     }
 
     /// Returns the partition with this name. A standalone engine creates it if it does not exist.
@@ -67,20 +74,34 @@ impl Engine {
     /// # }
     /// ```
     pub async fn open_partition(&self, name: &PartitionName) -> Result<Partition, CreateError> {
-        self.open_partition_with(name, self.shared.config.settings).await
+        self.find_or_create(name, self.shared.config.settings).await.map(opened)
     }
 
-    /// Like [`open_partition`](Self::open_partition), but a new partition gets these settings. An
-    /// existing partition keeps its own.
+    /// Like [`open_partition`](Self::open_partition), but the partition gets these settings, even
+    /// if it exists. Retention does not touch a partition before the program has opened it, or the
+    /// engine has run for a minute, so a raised limit deletes nothing.
     ///
     /// # Errors
     ///
-    /// As for [`open_partition`](Self::open_partition).
+    /// [`CreateError::Settings`], and those of [`open_partition`](Self::open_partition).
     pub async fn open_partition_with(
         &self,
         name: &PartitionName,
         settings: PartitionSettings,
     ) -> Result<Partition, CreateError> {
+        let partition = self.find_or_create(name, settings).await?;
+        partition.alter(settings).await.map_err(CreateError::Settings)?;
+        Ok(opened(partition))
+    }
+
+    async fn find_or_create(
+        &self,
+        name: &PartitionName,
+        settings: PartitionSettings,
+    ) -> Result<Partition, CreateError> {
+        if self.shared.shards[0].mailbox.is_of_other_thread() {
+            return Err(CreateError::OtherThread);
+        }
         if self.shared.catalog(|catalog| catalog.is_restoring(&name.stream)) {
             return Err(CreateError::Restoring { name: name.clone() });
         }
@@ -137,6 +158,7 @@ impl Engine {
     /// # Errors
     ///
     /// After a [`ChangeError`] the partition may be closed, but its files are still there.
+    /// [`ChangeError::HoldsState`] protects the partition that can end the open transactions.
     pub fn delete_partition(
         &self,
         id: PartitionId,
@@ -146,7 +168,11 @@ impl Engine {
             engine.upgrade().is_some_and(|engine| engine.catalog_mut(|it| it.remove(&id)))
         });
         let (reply, answer) = oneshot::channel();
-        self.shared.shard_of(&id).send(Request::Delete { id, forget, reply });
+        if self.partition(&id).is_some_and(|log| crate::transactions::depend_on(self, &log)) {
+            drop(reply.send(Err(ChangeError::HoldsState)));
+        } else {
+            self.shared.shard_of(&id).send(Request::Delete { id, forget, reply });
+        }
         async { answer.await.unwrap_or(Err(ChangeError::Closed)) }
     }
 

@@ -48,8 +48,9 @@ use std::future::Future;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
-use palisade_engine_format::Identity;
 use palisade_engine_format::id::{Epoch, PartitionId, PartitionName, StorageId};
+use palisade_engine_format::usage::{Purpose, Usage};
+use palisade_engine_format::{DirectoryMode, Identity};
 use palisade_engine_io::ShardMain;
 use palisade_engine_io::clock::Clock;
 use palisade_engine_io::disk::Disk;
@@ -95,12 +96,8 @@ pub use ticket::Ticket;
 /// An open data directory with its partitions and shard threads.
 ///
 /// An `Engine` is cheap to clone and can be used from any thread. It closes gracefully when its
-/// last handle is dropped, counting [`Partition`] and [`Gate`] handles. Call
+/// last handle is dropped, counting those of its partitions, its state and its [`Gate`]. Call
 /// [`close`](Engine::close) to learn whether that succeeded.
-///
-/// A keyed state, a queue, groups and transactions each run a task that holds a handle too, and
-/// that ends shortly after they are dropped. If you use one, call `close` before you open the
-/// directory again or remove it.
 ///
 /// # Examples
 ///
@@ -132,14 +129,27 @@ pub struct Engine {
 
 /// The state that handles hold. The engine closes when the last handle drops it.
 ///
-/// The engine's own tasks on the shards hold only `engine`. Such a task can run for as long as a
-/// write takes. If it held the last handle, the directory would still be locked after the caller
-/// had dropped all of its own.
+/// The engine's own tasks on the shards hold only `engine`, or a [detached](Self::detached) value.
+/// If such a task held the last handle, the directory would still be locked after the caller had
+/// dropped all of its own.
 #[derive(Debug)]
 pub(crate) struct OpenEngine {
     engine: Arc<EngineShared>,
     running: Mutex<Running>,
     closing: tokio::sync::Mutex<shutdown::Closing>,
+    is_detached: bool,
+}
+
+impl OpenEngine {
+    /// Returns a value for handles that do not keep the engine open.
+    fn detached(&self) -> Arc<OpenEngine> {
+        Arc::new(OpenEngine {
+            engine: self.engine.clone(),
+            running: Mutex::default(),
+            closing: tokio::sync::Mutex::default(),
+            is_detached: true,
+        })
+    }
 }
 
 impl std::ops::Deref for OpenEngine {
@@ -163,7 +173,7 @@ pub(crate) struct EngineShared {
     catalog: RwLock<Catalog>,
     random: Mutex<fastrand::Rng>,
     state_claims: state_claims::StateClaims,
-    coordinators: registry::Registry,
+    components: registry::Registry,
 }
 
 /// The threads to join when the engine closes.
@@ -206,9 +216,26 @@ pub enum SpawnError {
 }
 
 impl Engine {
-    /// The coordinators of a standalone engine's transactions.
-    pub(crate) fn coordinators(&self) -> &registry::Registry {
-        &self.shared.coordinators
+    /// Returns the engine's component of a type, which the first call creates.
+    pub(crate) fn component<T: Any + Default + Send + Sync>(&self) -> Arc<T> {
+        self.shared.components.get()
+    }
+
+    /// Returns a handle that does not keep the engine open, for the engine's own components.
+    pub(crate) fn detached(&self) -> Engine {
+        Engine { shared: self.shared.detached() }
+    }
+
+    pub(crate) fn is_standalone(&self) -> bool {
+        self.shared.identity.mode == DirectoryMode::Standalone
+    }
+
+    /// Returns the partitions that hold one kind of state, ordered by id.
+    pub(crate) fn partitions_for(&self, purpose: Purpose) -> Vec<Partition> {
+        let holds = |record: &&Arc<PartitionRecord>| record.status.usage() == Usage::State(purpose);
+        let records: Vec<_> =
+            self.shared.catalog(|catalog| catalog.records().filter(holds).cloned().collect());
+        records.into_iter().map(|record| self.handle(record)).collect()
     }
 
     /// Returns a builder for an engine on `data_directory`, with the default configuration.
@@ -461,6 +488,7 @@ impl Engine {
             append_time_max: AppendTerms::NOW,
             bound_epoch: Epoch::NONE,
             transaction: None,
+            is_state_task: false,
             isolation: Isolation::default(),
         }
     }
@@ -484,7 +512,7 @@ impl Engine {
     }
 
     pub(crate) fn holds(&self, partition: &Partition) -> bool {
-        Arc::ptr_eq(&self.shared, &partition.engine)
+        Arc::ptr_eq(&self.shared.engine, &partition.engine.engine)
     }
 }
 

@@ -31,6 +31,7 @@ use super::catalog::Catalog;
 use super::config::{ARENA_BYTES_MIN, EngineConfig, IoChoice, SHARDS_MAX};
 use super::directory::{Lock, claim};
 use super::open_error::OpenError;
+use super::registry::Registry;
 use super::shard_task::EnvironmentType;
 use super::shards::{ShardHandle, ShardIndex};
 use super::{Engine, EngineShared, OpenEngine, Running};
@@ -40,6 +41,7 @@ use crate::shard::{
     EndOnDrop, Mailbox, PartitionOpened, Request, Shard, ShardCounters, ShardKey, ShardOpened,
     ShardSetup, shard_of,
 };
+use crate::transactions::end_last_run;
 
 /// The report of what the engine found and recovered when it opened.
 #[derive(Clone, Debug, Default)]
@@ -159,7 +161,9 @@ impl Engine {
         match opened {
             Ok((identity, opened)) => {
                 let running = Running { threads, join_local: None };
-                Ok(plan.finish(identity, opened, is_ring, running))
+                let engine = plan.finish(identity, opened, is_ring, running);
+                futures_executor::block_on(end_last_run(&engine));
+                Ok(engine)
             }
             Err(error) => {
                 plan.abandon(threads);
@@ -199,6 +203,7 @@ impl Engine {
             Ok((identity, opened)) => {
                 let running = Running { join_local: Some(join), ..Running::default() };
                 let engine = plan.finish(identity, opened, false, running);
+                end_last_run(&engine).await;
                 Ok((engine, LocalShardTask { mailbox, task }))
             }
             Err(error) => {
@@ -264,7 +269,9 @@ impl Engine {
                     }
                 }
             }
-            Ok(plan.finish(identity, opened, false, Running::default()))
+            let engine = plan.finish(identity, opened, false, Running::default());
+            end_last_run(&engine).await;
+            Ok(engine)
         })
     }
 }
@@ -638,7 +645,7 @@ impl Plan {
             counters: self.counters,
             catalog: RwLock::new(catalog),
             state_claims: Default::default(),
-            coordinators: Default::default(),
+            components: Registry::new(),
         };
         let running = Mutex::new(running);
         Engine {
@@ -646,6 +653,7 @@ impl Plan {
                 engine: Arc::new(shared),
                 running,
                 closing: Default::default(),
+                is_detached: false,
             }),
         }
     }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures_util::TryFutureExt;
 use palisade_engine_format::id::{Epoch, Offset, PartitionId, PartitionName};
 use palisade_engine_format::transaction::{Decision, TransactionId};
+use palisade_engine_format::usage::{Purpose, Usage};
 use palisade_engine_format::{DirectoryMode, RecordBatch, StoredRecord, WallTime, Watermarks};
 use palisade_engine_io::clock::Clock;
 use palisade_engine_io::disk::{DiskError, DiskSpace};
@@ -19,7 +20,6 @@ use palisade_engine_store::{
 };
 use tokio::sync::oneshot;
 
-use super::OpenEngine;
 use super::append_future::Append;
 use super::append_queue::AppendMany;
 use super::appender::Appender;
@@ -31,6 +31,7 @@ use super::reservation::Reservation;
 use super::shards::{ShardHandle, ShardIndex};
 use super::state_claims::{IsOpen, StateClaim};
 use super::ticket::{self, Ticket};
+use super::{Engine, OpenEngine};
 use crate::partition::{
     AppendError, AppendReply, Appended, EpochEnd, Freshness, LogBounds, Read, ReadAnswer, ReadMode,
     UncheckedAnswer, Verification, Wait,
@@ -74,6 +75,8 @@ pub struct Partition {
     pub(super) bound_epoch: Epoch,
     pub(super) transaction: Option<TransactionTerms>,
     pub(super) isolation: Isolation,
+    /// Whether this is the handle of the task that keeps the partition's state.
+    pub(super) is_state_task: bool,
 }
 
 impl Partition {
@@ -402,7 +405,12 @@ impl Partition {
             epoch: self.bound_epoch,
             transaction: self.transaction,
         };
-        Request::Append { slot: self.slot, batch, terms, reply }
+        Request::Append {
+            slot: self.slot,
+            batch,
+            terms,
+            reply: reply.sent_by_state(self.is_state_task),
+        }
     }
 
     /// Returns a [`Ticket`] for one transaction. The first call durably prepares the partition, and
@@ -604,7 +612,7 @@ impl Partition {
     }
 
     /// Returns the epoch to which the handle is bound, if any.
-    pub(super) fn fence(&self) -> Option<Epoch> {
+    pub(crate) fn fence(&self) -> Option<Epoch> {
         Some(self.bound_epoch).filter(|epoch| *epoch != Epoch::NONE)
     }
 
@@ -790,7 +798,8 @@ impl Partition {
     ///
     /// Returns a [`ChangeError`], which is [`ChangeError::OutOfRange`] if `to` is above
     /// `committed`, and [`ChangeError::OpenTransaction`] if it is only above the
-    /// [stable offset](Self::stable_offset).
+    /// [stable offset](Self::stable_offset). [`ChangeError::HoldsState`] protects the log of a queue
+    /// or other state, also from truncation, retention and compaction.
     ///
     /// # Examples
     ///
@@ -990,6 +999,36 @@ impl Partition {
         self.change(Change::Close)
     }
 
+    /// Returns the handle for the task that keeps the partition's state. It may change that state,
+    /// and does not keep the engine open. The task has a fence of its own.
+    pub(crate) fn for_state_task(&self) -> Partition {
+        let engine = self.engine.detached();
+        Partition { engine, bound_epoch: Epoch::NONE, is_state_task: true, ..self.clone() }
+    }
+
+    pub(crate) fn engine(&self) -> Engine {
+        Engine { shared: self.engine.clone() }
+    }
+
+    /// Returns what the partition's row says that it holds.
+    pub(crate) fn usage(&self) -> Usage {
+        self.record.status.usage()
+    }
+
+    /// Durably reserves a standalone partition for the state that it has up to `end`.
+    pub(crate) async fn reserve_for(
+        &self,
+        purpose: Purpose,
+        end: Offset,
+    ) -> Result<(), ChangeError> {
+        self.change(Change::Claim(purpose, end)).await.map(drop)
+    }
+
+    /// Reserves a restored partition for its state, if its last batch belongs to one.
+    pub(super) async fn examine(&self) -> Result<(), ChangeError> {
+        self.change(Change::Examine).await.map(drop)
+    }
+
     /// Returns whether a queue, groups or keyed state is open on this partition.
     pub(crate) fn has_open_state(&self) -> bool {
         self.engine.state_claims.handover(&self.id()).is_some()
@@ -1045,7 +1084,7 @@ impl Partition {
     }
 
     fn caller(&self) -> Caller {
-        Caller { epoch: self.bound_epoch }
+        Caller { epoch: self.bound_epoch, is_state: self.is_state_task }
     }
 
     fn change(&self, change: Change) -> impl Future<Output = Result<Offset, ChangeError>> + use<> {

@@ -1,23 +1,38 @@
-//! Lets a backup find the components that a program has opened on its engine. It keeps none of
-//! them open, and does not know their types, which lie in the layers above.
+//! Keeps the components that an engine owns, such as the coordinator of its transactions, until the
+//! engine closes. It does not know their types, which lie in the layers above.
 
 use std::any::Any;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-#[derive(Debug, Default)]
-pub(crate) struct Registry(Mutex<Vec<Weak<dyn Any + Send + Sync>>>);
+type Components = Vec<Arc<dyn Any + Send + Sync>>;
+
+/// One component of each type. `None` once the engine has closed.
+#[derive(Debug)]
+pub(super) struct Registry(Mutex<Option<Components>>);
 
 impl Registry {
-    pub(crate) fn add<T: Any + Send + Sync>(&self, component: &Arc<T>) {
-        let weak: Weak<T> = Arc::downgrade(component);
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        all.retain(|earlier| earlier.strong_count() > 0);
-        all.push(weak);
+    pub(super) fn new() -> Registry {
+        Registry(Mutex::new(Some(Vec::new())))
     }
 
-    /// Returns the components of one type that still exist, oldest first.
-    pub(crate) fn all<T: Any + Send + Sync>(&self) -> Vec<Arc<T>> {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        all.iter().filter_map(|weak| weak.upgrade()?.downcast().ok()).collect()
+    /// Returns the component of a type, which the first call creates.
+    pub(super) fn get<T: Any + Default + Send + Sync>(&self) -> Arc<T> {
+        let mut components = self.lock();
+        let Some(all) = &mut *components else { return Arc::default() };
+        all.iter().find_map(|component| component.clone().downcast().ok()).unwrap_or_else(|| {
+            let new = Arc::<T>::default();
+            all.push(new.clone());
+            new
+        })
+    }
+
+    /// Drops the components. They refer to the engine, which would otherwise never be freed.
+    pub(super) fn close(&self) {
+        let components = self.lock().take();
+        drop(components);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Components>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

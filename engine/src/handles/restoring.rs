@@ -5,7 +5,7 @@
 
 #![expect(clippy::missing_errors_doc, reason = "internal to backups")]
 
-use futures_util::future::join_all;
+use futures_util::future::{join_all, try_join_all};
 use palisade_engine_format::id::{
     Offset, PartitionId, PartitionIndex, PartitionName, StreamId, StreamName,
 };
@@ -98,8 +98,12 @@ impl Restoring {
     /// Lets programs use the stream.
     pub async fn finish(&self) -> Result<(), ChangeError> {
         let Some(marker) = self.marker() else { return Ok(()) };
-        if let Some(partition) = self.engine.stored_partitions(self.stream.as_str()).first() {
+        let partitions = self.engine.stored_partitions(self.stream.as_str());
+        if let Some(partition) = partitions.first() {
             self.engine.shared.gate.backdated.set(partition.id().stream, false);
+        }
+        for some in partitions.chunks(CREATED_AT_ONCE) {
+            try_join_all(some.iter().map(Partition::examine)).await?;
         }
         self.engine.delete_partition(marker.id()).await
     }

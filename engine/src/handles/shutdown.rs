@@ -77,6 +77,7 @@ impl OpenEngine {
     /// A shard cannot wait for itself. On a shard, or on a thread that a shard's runtime waits for,
     /// this returns at once and the shard exits afterwards.
     fn end(&self) {
+        self.components.close();
         self.gate.events.close();
         self.gate.ownership.close();
         let threads = std::mem::take(&mut self.running().threads);
@@ -96,6 +97,9 @@ impl OpenEngine {
 
 impl Drop for OpenEngine {
     fn drop(&mut self) {
+        if self.is_detached {
+            return;
+        }
         for shard in &self.shards {
             shard.mailbox.ask_to_close(None);
         }

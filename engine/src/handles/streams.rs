@@ -8,17 +8,26 @@ use palisade_engine_store::ChangeError;
 
 use super::restoring::is_marker;
 use super::{Engine, Partition, Restoring};
+use crate::shard::PartitionRecord;
 
 /// The deletions in flight, which share their commits of the table.
 const DELETED_AT_ONCE: usize = 256;
 
 impl Engine {
     /// Returns the names of the streams that have a partition in this engine, in order. A stream
-    /// is not listed while it is being restored from a backup.
+    /// is not listed while it is being restored from a backup, and neither is the engine's own log
+    /// of its transactions.
     #[must_use]
     pub fn streams(&self) -> Vec<StreamName> {
         self.shared.catalog(|catalog| {
-            let names: HashSet<_> = catalog.records().map(|record| &record.name.stream).collect();
+            let is_own = |record: &PartitionRecord| {
+                crate::transactions::is_own_log(&record.name, record.status.usage())
+            };
+            let names: HashSet<_> = catalog
+                .records()
+                .filter(|record| !is_own(record))
+                .map(|record| &record.name.stream)
+                .collect();
             let is_listed = |name: &&StreamName| !is_marker(name) && !catalog.is_restoring(name);
             let mut names: Vec<_> = names.into_iter().filter(is_listed).cloned().collect();
             names.sort();

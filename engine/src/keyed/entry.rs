@@ -16,23 +16,15 @@
 
 use bytes::{Buf, BufMut, Bytes};
 use palisade_engine_format::id::Epoch;
+pub(crate) use palisade_engine_format::usage::Purpose;
+use palisade_engine_format::usage::STATE_MAGIC;
 use palisade_engine_format::{BatchError, RecordBatch, RecordLayout, StoredBatch};
 
-const MAGIC: &[u8; 6] = b"PSTATE";
 pub(super) const NOTE_MAGIC: &[u8] = b"PNOTE";
 pub(crate) const HEADER_BYTES: usize = 16;
 /// The size of a pair without its key and value.
 pub(super) const PAIR_PREFIX_BYTES: usize = 6;
 const DELETED: u32 = u32::MAX;
-
-/// The component that a partition's state belongs to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Purpose {
-    Keyed = 1,
-    Queue = 2,
-    Groups = 3,
-    Transactions = 4,
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -85,7 +77,7 @@ impl Entry {
             return None;
         }
         let payload = batch.payload();
-        let mut header = payload.get(..HEADER_BYTES)?.strip_prefix(MAGIC)?;
+        let mut header = payload.get(..HEADER_BYTES)?.strip_prefix(STATE_MAGIC)?;
         let purpose = header.get_u8();
         let kind = Kind::from_byte(header.get_u8());
         let epoch = Epoch::from_packed(header.get_u64_le());
@@ -119,7 +111,7 @@ pub(super) fn encode(
 ) -> Result<RecordBatch, BatchError> {
     let header = [purpose as u8, kind.to_byte()];
     RecordBatch::opaque(
-        [MAGIC, &header[..], &epoch.packed().to_le_bytes(), body].concat().into(),
+        [STATE_MAGIC, &header[..], &epoch.packed().to_le_bytes(), body].concat().into(),
         1,
     )
 }

@@ -1,16 +1,17 @@
 //! The errors of keyed state.
 
 use bytes::Bytes;
-use palisade_engine_format::id::Offset;
+use palisade_engine_format::id::{NameError, Offset};
 use palisade_engine_store::ReadError;
 
+use crate::handles::CreateError;
 use crate::partition::AppendError;
 
 /// Why a call on keyed state failed.
 ///
 /// These errors leave the state open, and a write that failed with one has changed nothing:
 ///
-/// - [`Mismatch`](Self::Mismatch), [`TooLarge`](Self::TooLarge) and [`Full`](Self::Full).
+/// - [`Mismatch`](Self::Mismatch), [`Locked`](Self::Locked), [`TooLarge`](Self::TooLarge) and [`Full`](Self::Full).
 /// - [`AppendError::DiskFull`]. Reads continue, and writes resume when the disk has space.
 /// - [`ReadError::NotConfirmed`]. This node may no longer be the owner; try again.
 ///
@@ -43,7 +44,15 @@ pub enum StateError {
         /// [`STATE_BYTES_MAX`](super::STATE_BYTES_MAX), or four times that for consumer groups.
         bytes_max: usize,
     },
-    /// The partition's state is already open. Clone that handle, or close it first.
+    /// A transaction has written or checked the key, and has not ended. Only another transaction
+    /// gets this error; a plain write waits.
+    #[error("another transaction holds the key {key:?}; abort this one, and try again")]
+    Locked {
+        /// The first such key.
+        key: Bytes,
+    },
+    /// The partition's state is already open: as a queue, or on a node of a cluster. Clone that
+    /// handle, or close it first.
     #[error("the state of this partition is already open")]
     InUse,
     /// This node does not own the partition, or has lost the epoch in which the state was opened.
@@ -74,6 +83,12 @@ pub enum StateError {
         /// The first offset in the log.
         log_start: Offset,
     },
+    /// The name is not that of a stream.
+    #[error(transparent)]
+    Name(#[from] NameError),
+    /// The partition could not be opened or created.
+    #[error(transparent)]
+    Open(#[from] CreateError),
     /// A change could not be appended.
     #[error(transparent)]
     Append(#[from] AppendError),

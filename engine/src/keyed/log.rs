@@ -12,6 +12,7 @@ use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::BATCH_BYTES_MAX;
 use palisade_engine_format::id::Offset;
+use palisade_engine_format::usage::Usage;
 use palisade_engine_io::runtime::Runtime;
 use palisade_engine_protocol::AppendOptions;
 use palisade_engine_store::ChangeError;
@@ -23,7 +24,7 @@ use super::ownership::Ownership;
 use super::replay::{Replayed, replay};
 use super::task::Reply;
 use crate::handles::{Appender, Partition};
-use crate::partition::Freshness;
+use crate::partition::{Freshness, as_append_error};
 
 /// An entry is written once its body has this size.
 pub(crate) const BODY_BYTES_FULL: usize = 64 << 10;
@@ -53,6 +54,8 @@ pub(crate) struct StateLog {
     /// The offset of the last snapshot, and the size of the log after it.
     snapshot_start: Offset,
     replay_bytes: usize,
+    /// The end of a standalone log that is not reserved for its state yet.
+    unreserved_end: Option<Offset>,
 }
 
 /// The body of an entry.
@@ -79,7 +82,17 @@ impl StateLog {
         purpose: Purpose,
     ) -> Result<(StateLog, Option<Replayed>), StateError> {
         let ownership = Rc::new(Ownership::of(partition.clone())?);
-        if partition.settings().await?.retention.is_limited() {
+        let is_reserved = match partition.usage() {
+            Usage::State(other) if other != purpose => {
+                return Err(StateError::Foreign { offset: partition.watermarks().log_start });
+            }
+            usage => usage.is_state(),
+        };
+        // The engine's default limits are not meant for state, and go when the log is reserved.
+        let retention = partition.settings().await?.retention;
+        let is_default = ownership.is_standalone()
+            && retention == partition.engine().config().settings.retention;
+        if retention.is_limited() && !is_default {
             return Err(StateError::HasRetention);
         }
         if partition.has_transactions() {
@@ -88,7 +101,14 @@ impl StateLog {
         // This also commits the entries of an earlier writer that never learned their outcome.
         let end = partition.sync().await?;
         let replayed = replay(&partition, purpose, end).await?;
-        let log = StateLog {
+        let log_start = partition.watermarks().log_start;
+        let is_emptied =
+            replayed.is_none() && log_start > Offset::ZERO && purpose != Purpose::Queue;
+        if is_emptied && ownership.is_standalone() {
+            return Err(StateError::SnapshotMissing { log_start });
+        }
+        let mut log = StateLog {
+            unreserved_end: (ownership.is_standalone() && !is_reserved).then_some(end),
             appender: partition.appender(),
             partition,
             runtime,
@@ -103,7 +123,21 @@ impl StateLog {
             snapshot_start: replayed.as_ref().map_or(Offset::ZERO, |it| it.snapshot_start),
             replay_bytes: replayed.as_ref().map_or(0, |it| it.replay_bytes),
         };
+        if replayed.is_some() {
+            log.reserve().await?;
+        }
         Ok((log, replayed))
+    }
+
+    /// Makes the partition refuse the calls that would damage its state, from now on.
+    async fn reserve(&mut self) -> Result<(), StateError> {
+        let Some(end) = self.unreserved_end else { return Ok(()) };
+        match self.partition.reserve_for(self.purpose, end).await {
+            Ok(()) => self.unreserved_end = None,
+            Err(ChangeError::NotEmpty { .. }) => return Err(StateError::Foreign { offset: end }),
+            Err(error) => return Err(as_append_error(error).into()),
+        }
+        Ok(())
     }
 
     pub(crate) fn ownership(&self) -> &Rc<Ownership> {
@@ -291,6 +325,7 @@ impl StateLog {
         &mut self,
         pairs: impl Iterator<Item = (K, V)>,
     ) -> Result<(), StateError> {
+        self.reserve().await?;
         let mut pairs = pairs.peekable();
         let mut is_first = true;
         let parts = std::iter::from_fn(|| {

@@ -5,13 +5,13 @@
 //! [consumer groups](crate::groups) and the state of a [queue](crate::queue).
 //!
 //! ```
-//! use palisade_engine::keyed::{KeyedState, StateBatch};
+//! use palisade_engine::keyed::StateBatch;
 //! # use palisade_engine::*;
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let directory = tempfile::tempdir_in(".")?;
 //! # let engine = Engine::open(directory.path())?;
-//! let state = KeyedState::open(engine.open_partition(&"settings/0".parse()?).await?).await?;
+//! let state = engine.state("settings").await?;
 //! state.put("topic/orders", "3").await?;
 //!
 //! // Rename a key atomically, unless its value has changed.
@@ -24,10 +24,13 @@
 //! # }
 //! ```
 
+pub(crate) mod ends;
 pub(crate) mod entry;
 mod error;
 pub(crate) mod log;
+mod open_tables;
 pub(crate) mod ownership;
+mod pending;
 pub(crate) mod replay;
 mod state;
 mod state_batch;

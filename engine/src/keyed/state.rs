@@ -1,13 +1,22 @@
 //! The public handle to a partition's keyed state.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
+use palisade_engine_format::id::{PartitionIndex, PartitionName, StreamId, StreamName};
+use palisade_engine_format::transaction::{Decision, TransactionId};
 
 use super::entry::Purpose;
 use super::error::StateError;
+use super::pending::Pending;
 use super::state_batch::StateBatch;
-use super::table_task::TableHandle;
-use crate::handles::Partition;
+use super::table::Table;
+use super::table_task::{KEY_BYTES_MAX, TableHandle, TableTask};
+use crate::handles::{Engine, Partition};
 use crate::partition::Freshness;
+
+/// The most writes of a restored backup's transactions that one entry deletes.
+const DROPPED_AT_ONCE: usize = 64;
 
 /// An ordered map of bytes that lives in one partition.
 ///
@@ -23,17 +32,37 @@ pub struct KeyedState {
     freshness: Freshness,
 }
 
-impl KeyedState {
-    /// Loads the state, which is empty in a new partition. The state trims the log, so nothing else
-    /// may append to this partition, trim it or truncate it.
+impl Engine {
+    /// Returns the keyed state with this name, which is empty at first. It lives in partition 0 of
+    /// the stream `name`. Delete that stream to delete the state.
     ///
     /// # Errors
     ///
-    /// Returns a [`StateError`] if the partition is in use, is not owned, has retention limits,
-    /// holds other data, or cannot be read from its last snapshot on.
+    /// [`StateError::Name`], [`StateError::Open`], and those of [`KeyedState::open`].
+    pub async fn state(&self, name: &str) -> Result<KeyedState, StateError> {
+        let name = PartitionName { stream: StreamName::new(name)?, index: PartitionIndex(0) };
+        KeyedState::open(self.open_partition(&name).await?).await
+    }
+}
+
+impl KeyedState {
+    /// Loads the state of a partition, which is empty in a new one.
+    ///
+    /// In a standalone engine, all handles of a partition share one state. The partition then
+    /// durably refuses appends, trims, truncations, retention and compaction. In a cluster, give its
+    /// stream no retention limits, and let no client write to it.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`StateError`] if the partition is in use, is not owned, has retention limits of
+    /// its own, holds other data, or cannot be read from its last snapshot on.
     pub async fn open(partition: Partition) -> Result<KeyedState, StateError> {
         let table = TableHandle::open(&partition, Purpose::Keyed).await?;
-        Ok(KeyedState { table, freshness: Freshness::Latest })
+        let state = KeyedState { table, freshness: Freshness::Latest };
+        if partition.engine().is_standalone() {
+            state.drop_foreign_pending().await?;
+        }
+        Ok(state)
     }
 
     /// Returns a handle whose reads have this freshness. The default is [`Freshness::Latest`].
@@ -53,7 +82,9 @@ impl KeyedState {
     /// that it is still the owner, or the [`StateError`] that has closed the state.
     pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Bytes>, StateError> {
         let key = key.as_ref().to_vec();
-        self.table.read(self.freshness, move |table| table.get(&key).cloned()).await
+        let get =
+            move |table: &Table| table.get(&key).filter(|_| key.len() <= KEY_BYTES_MAX).cloned();
+        self.table.read(self.freshness, get).await
     }
 
     /// Returns all pairs whose key starts with `prefix`, in order and as of one instant.
@@ -63,8 +94,12 @@ impl KeyedState {
     /// As for [`get`](Self::get).
     pub async fn scan(&self, prefix: impl AsRef<[u8]>) -> Result<Vec<(Bytes, Bytes)>, StateError> {
         let prefix = prefix.as_ref().to_vec();
-        let share = |(key, value): (&Bytes, &Bytes)| (key.clone(), value.clone());
-        self.table.read(self.freshness, move |it| it.scan(&prefix, None).map(share).collect()).await
+        let scan = move |table: &Table| {
+            // Longer keys are those of pending transactions.
+            let pairs = table.scan(&prefix, None).filter(|(key, _)| key.len() <= KEY_BYTES_MAX);
+            pairs.map(|(key, value)| (key.clone(), value.clone())).collect()
+        };
+        self.table.read(self.freshness, scan).await
     }
 
     /// Sets the value of `key`.
@@ -108,14 +143,93 @@ impl KeyedState {
         .await
     }
 
-    /// Applies a batch atomically.
+    /// Applies a batch atomically. If a [transaction](crate::transactions::Transaction::write) holds
+    /// one of its keys, the call waits for that transaction's end.
     ///
     /// # Errors
     ///
     /// [`StateError`] lists the errors that change nothing, such as a mismatch or a full disk.
     /// After any other, the state is closed, and the batch may or may not have been stored.
     pub async fn write(&self, batch: StateBatch) -> Result<(), StateError> {
-        self.table.run(|task| batch.apply(task)).await?
+        let storage = self.storage();
+        let batch = Arc::new(batch);
+        loop {
+            let settled = self.table.ends.settled.notified();
+            let batch = batch.clone();
+            match self.table.run(move |task| batch.apply(task, storage, None)).await? {
+                Err(StateError::Locked { .. }) => {}
+                written => return written,
+            }
+            tokio::select! {
+                biased;
+                () = settled => {}
+                error = self.table.task().closed() => return Err(error),
+            }
+        }
+    }
+
+    /// Returns the ticket that a transaction takes before it includes this state.
+    pub(crate) fn ticket(&self) -> u32 {
+        self.table.ends.recent().generation()
+    }
+
+    /// Makes a batch wait for its transaction. Returns `false` if that may have ended already.
+    pub(crate) async fn defer(
+        &self,
+        id: TransactionId,
+        ticket: u32,
+        batch: StateBatch,
+    ) -> Result<bool, StateError> {
+        let storage = self.storage();
+        let ends = self.table.ends.clone();
+        let defer = move |task: &mut TableTask| {
+            if !ends.admits(id, ticket) {
+                return Ok(false);
+            }
+            batch.apply(task, storage, Some(id)).map(|()| true)
+        };
+        self.table.run(defer).await?
+    }
+
+    /// Applies or drops the writes of a transaction. The call may be repeated.
+    pub(crate) async fn end_transaction(
+        &self,
+        id: TransactionId,
+        decision: Decision,
+    ) -> Result<(), StateError> {
+        let storage = self.storage();
+        self.table.ends.recent().note(id);
+        let end = move |task: &mut TableTask| {
+            task.write_checked(&Pending { table: task.table(), storage }.end(id, decision));
+            task.use_reserve();
+        };
+        self.table.run(end).await?;
+        self.table.ends.settled.notify_waiters();
+        Ok(())
+    }
+
+    pub(crate) fn partition(&self) -> &Partition {
+        self.table.task().partition()
+    }
+
+    fn storage(&self) -> StreamId {
+        self.partition().id().stream
+    }
+
+    /// Deletes the pending writes that a restored backup has brought along.
+    async fn drop_foreign_pending(&self) -> Result<(), StateError> {
+        let storage = self.storage();
+        let find = move |table: &Table| Pending { table, storage }.foreign(DROPPED_AT_ONCE);
+        while let changes = self.table.read(Freshness::Known, find).await?
+            && !changes.is_empty()
+        {
+            match self.table.run(move |task| task.write_checked(&changes)).await {
+                // They take only space, so the next open may delete them.
+                Err(error) if error.is_disk_full() => break,
+                written => written?,
+            }
+        }
+        Ok(())
     }
 
     /// Returns whether the state has closed, after which every call fails.
@@ -124,8 +238,8 @@ impl KeyedState {
         self.table.task().is_closed()
     }
 
-    /// Finishes the calls so far, and closes the state for all clones of this handle. Dropping the
-    /// last clone does the same in the background.
+    /// Finishes the calls so far, and closes the state for all its handles. Dropping the last handle
+    /// does the same in the background.
     pub async fn close(&self) {
         self.table.task().close().await;
     }

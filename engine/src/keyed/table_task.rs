@@ -2,13 +2,16 @@
 
 use std::collections::VecDeque;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use palisade_engine_io::runtime::Runtime;
 
+use super::ends::Ends;
 use super::entry::Purpose;
 use super::error::StateError;
 use super::log::{BODY_BYTES_FULL, StateLog};
+use super::open_tables::OpenTables;
 use super::table::{Table, pair_bytes};
 use super::task::{Inbox, Reply, StateTask, TaskHandle};
 use crate::handles::Partition;
@@ -31,15 +34,30 @@ const SNAPSHOT_AFTER_BYTES_MIN: usize = 512 << 10;
 /// The most jobs between two writes.
 const GROUP_JOBS_MAX: usize = 256;
 
-type Job = Box<dyn FnOnce(&mut TableTask) + Send>;
+pub(crate) type Job = Box<dyn FnOnce(&mut TableTask) + Send>;
 
 /// A handle to the task of a table.
 #[derive(Clone)]
-pub(crate) struct TableHandle(TaskHandle<Job>);
+pub(crate) struct TableHandle {
+    pub(super) task: TaskHandle<Job>,
+    pub(crate) ends: Arc<Ends>,
+}
 
 impl TableHandle {
+    /// Starts the table's task. In a standalone engine, it joins one that is running.
     pub(crate) async fn open(partition: &Partition, purpose: Purpose) -> Result<Self, StateError> {
-        TaskHandle::start::<TableTask>(partition, purpose).await.map(TableHandle)
+        let engine = partition.engine();
+        if engine.is_standalone() {
+            engine.component::<OpenTables>().open(partition, purpose).await
+        } else {
+            TableHandle::start(partition, purpose).await
+        }
+    }
+
+    /// Starts the table's task, and fails if the partition has one.
+    pub(crate) async fn start(partition: &Partition, purpose: Purpose) -> Result<Self, StateError> {
+        let task = TaskHandle::start::<TableTask>(partition, purpose).await?;
+        Ok(TableHandle { task, ends: Arc::default() })
     }
 
     /// Runs `work` on the shard. Its result is returned once all that it has read and written is
@@ -54,7 +72,7 @@ impl TableHandle {
                 task.log.reply(reply, answer);
             })
         };
-        self.0.call(job).await
+        self.task.call(job).await
     }
 
     /// Like [`run`](Self::run), but returns before `work` has run. Its changes are written with
@@ -63,7 +81,7 @@ impl TableHandle {
         &self,
         work: impl FnOnce(&mut TableTask) + Send + 'static,
     ) -> Result<(), StateError> {
-        self.0.post(Box::new(work)).await
+        self.task.post(Box::new(work)).await
     }
 
     /// Like [`run`](Self::run), for `work` that writes nothing. It succeeds on a full disk too.
@@ -80,22 +98,22 @@ impl TableHandle {
                     Freshness::Known => it.log.reply_unconfirmed(reply, work(&it.table)),
                 })
             };
-            match self.0.call(job).await {
+            match self.task.call(job).await {
                 // The read has seen changes that were then refused.
-                Err(error) if error.is_disk_full() && !self.0.is_closed() => {}
+                Err(error) if error.is_disk_full() && !self.task.is_closed() => {}
                 answer => return answer,
             }
         }
     }
 
     pub(crate) fn task(&self) -> &TaskHandle<Job> {
-        &self.0
+        &self.task
     }
 }
 
 impl std::fmt::Debug for TableHandle {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("TableHandle").field("is_closed", &self.0.is_closed()).finish()
+        f.debug_struct("TableHandle").field("is_closed", &self.task.is_closed()).finish()
     }
 }
 
@@ -121,6 +139,16 @@ impl TableTask {
         &mut self,
         changes: &[(K, Option<V>)],
     ) -> Result<(), StateError> {
+        self.check(changes)?;
+        self.write_checked(changes);
+        Ok(())
+    }
+
+    /// Fails if the changes exceed a limit.
+    pub(super) fn check<K: AsRef<[u8]>, V: AsRef<[u8]>>(
+        &self,
+        changes: &[(K, Option<V>)],
+    ) -> Result<(), StateError> {
         let changes =
             changes.iter().map(|(key, value)| (key.as_ref(), value.as_ref().map(V::as_ref)));
         let mut batch_bytes = 0;
@@ -131,8 +159,7 @@ impl TableTask {
             batch_bytes += pair_bytes(key, value.unwrap_or_default());
             added_bytes += value.map_or(0, |value| pair_bytes(key, value));
         }
-        let room_bytes = self.log.body_bytes_max() - BODY_BYTES_FULL;
-        check_size("batch", batch_bytes, BATCH_BYTES_MAX.min(room_bytes))?;
+        self.check_batch(batch_bytes)?;
         if self.table.bytes() + added_bytes > self.bytes_max {
             let grows = |(key, value): (&[u8], Option<&[u8]>)| {
                 value.map(<[u8]>::len) > self.table.get(key).map(Bytes::len)
@@ -141,11 +168,25 @@ impl TableTask {
                 return Err(StateError::Full { bytes_max: self.bytes_max });
             }
         }
+        Ok(())
+    }
+
+    /// Fails unless changes of this size fit into one entry.
+    pub(super) fn check_batch(&self, bytes: usize) -> Result<(), StateError> {
+        let room_bytes = self.log.body_bytes_max() - BODY_BYTES_FULL;
+        check_size("batch", bytes, BATCH_BYTES_MAX.min(room_bytes))
+    }
+
+    /// Applies changes that are known to fit into one entry.
+    pub(super) fn write_checked<K: AsRef<[u8]>, V: AsRef<[u8]>>(
+        &mut self,
+        changes: &[(K, Option<V>)],
+    ) {
         for (key, value) in changes {
+            let (key, value) = (key.as_ref(), value.as_ref().map(V::as_ref));
             self.undo.push_back((key.into(), self.table.set(key, value)));
             self.log.change(key, value);
         }
-        Ok(())
     }
 
     /// Lets the changes so far use the disk's reserve, because they help to end a transaction.
@@ -185,7 +226,11 @@ impl TableTask {
     }
 }
 
-fn check_size(what: &'static str, bytes: usize, bytes_max: usize) -> Result<(), StateError> {
+pub(super) fn check_size(
+    what: &'static str,
+    bytes: usize,
+    bytes_max: usize,
+) -> Result<(), StateError> {
     if bytes <= bytes_max { Ok(()) } else { Err(StateError::TooLarge { what, bytes, bytes_max }) }
 }
 

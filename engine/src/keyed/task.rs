@@ -81,11 +81,34 @@ impl<R> Inbox<R> {
 pub(crate) struct TaskHandle<R> {
     requests: mpsc::Sender<Option<R>>,
     failure: Arc<OnceLock<StateError>>,
+    /// The caller's handle, which keeps the engine open. That of the task does not.
+    partition: Partition,
+}
+
+/// Finds a task for as long as it has handles.
+pub(super) struct WeakTaskHandle<R> {
+    requests: mpsc::WeakSender<Option<R>>,
+    failure: Arc<OnceLock<StateError>>,
+}
+
+impl<R> WeakTaskHandle<R> {
+    pub(super) fn upgrade(&self, partition: &Partition) -> Option<TaskHandle<R>> {
+        let requests = self.requests.upgrade().filter(|requests| !requests.is_closed())?;
+        Some(TaskHandle { requests, failure: self.failure.clone(), partition: partition.clone() })
+    }
+
+    pub(super) fn has_handles(&self) -> bool {
+        self.requests.strong_count() > 0
+    }
 }
 
 impl<R> Clone for TaskHandle<R> {
     fn clone(&self) -> TaskHandle<R> {
-        TaskHandle { requests: self.requests.clone(), failure: self.failure.clone() }
+        TaskHandle {
+            requests: self.requests.clone(),
+            failure: self.failure.clone(),
+            partition: self.partition.clone(),
+        }
     }
 }
 
@@ -94,13 +117,17 @@ impl<R: Send + 'static> TaskHandle<R> {
         partition: &Partition,
         options: T::Options,
     ) -> Result<TaskHandle<R>, T::OpenError> {
+        partition.check_thread().map_err(StateError::from)?;
+        if partition.fence().is_some_and(|epoch| partition.serving_epoch() != Some(epoch)) {
+            return Err(StateError::NotOwner.into());
+        }
         let (requests, receiver) = mpsc::channel(REQUESTS_QUEUED_MAX);
         let weak = requests.downgrade();
         let is_open = move || weak.upgrade().is_some_and(|requests| !requests.is_closed());
         let claim = partition.claim_state(Box::new(is_open)).await.ok_or(StateError::InUse)?;
         let (opened, opening) = oneshot::channel();
-        let handle = TaskHandle { requests, failure: Arc::default() };
-        let owned = partition.clone();
+        let handle = TaskHandle { requests, failure: Arc::default(), partition: partition.clone() };
+        let owned = partition.for_state_task();
         let failure = handle.failure.clone();
         let main = move |runtime| async move {
             let handover = claim.handover.clone();
@@ -129,6 +156,7 @@ impl<R: Send + 'static> TaskHandle<R> {
         &self,
         request: impl FnOnce(Reply<T>) -> R,
     ) -> Result<T, StateError> {
+        self.partition.check_thread()?;
         let (reply, answer) = oneshot::channel();
         if self.requests.send(Some(request(reply))).await.is_ok()
             && let Ok(answer) = answer.await
@@ -152,12 +180,20 @@ impl<R: Send + 'static> TaskHandle<R> {
         self.failure.get().cloned().unwrap_or(StateError::Closed)
     }
 
+    pub(crate) fn partition(&self) -> &Partition {
+        &self.partition
+    }
+
+    pub(super) fn downgrade(&self) -> WeakTaskHandle<R> {
+        WeakTaskHandle { requests: self.requests.downgrade(), failure: self.failure.clone() }
+    }
+
     pub(crate) fn is_closed(&self) -> bool {
         self.requests.is_closed()
     }
 
     pub(crate) async fn close(&self) {
-        if self.requests.send(None).await.is_ok() {
+        if self.requests.send(None).await.is_ok() && self.partition.check_thread().is_ok() {
             self.requests.closed().await;
         }
     }

@@ -205,6 +205,9 @@ impl PartitionLog {
         if batch.is_empty() {
             return Err(AppendError::EmptyBatch);
         }
+        if !self.stored.usage().takes_records() && !reply.is_from_state() {
+            return Err(AppendError::HoldsState);
+        }
         if self.stored.needs_keys() && batch.summary().lacks_key {
             return Err(AppendError::MissingKey);
         }

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use palisade_engine_format::{DirectoryMode, Identity};
 use palisade_engine_io::admission_clock::AdmissionClock;
@@ -24,6 +25,8 @@ pub(crate) struct LogContext {
     pub(crate) runtime: Rc<dyn Runtime>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) identity: Identity,
+    /// When the shard opened, on CLOCK_BOOTTIME.
+    pub(super) opened_at: Duration,
     pub(crate) gate: Arc<GateState>,
     pub(crate) limits: ShardLimits,
     pub(crate) counters: Arc<LogCounters>,
@@ -62,6 +65,7 @@ impl LogContext {
             runtime: setup.runtime.clone(),
             clock: setup.clock.clone(),
             identity,
+            opened_at: setup.clock.now().boottime,
             gate,
             limits: setup.limits,
             counters: setup.counters.clone(),

@@ -81,6 +81,7 @@ impl PartitionLog {
         if log.state.borrow().sequencer.transactions().is_some() {
             log.status.set_has_transactions();
         }
+        log.status.set_usage(log.stored.usage());
         log.context.members.add(&log);
         log.publish(&log.state.borrow());
         log.status.set_halted(log.state.borrow().fence.suspect_flags().is_halted);

@@ -24,6 +24,7 @@ mod state;
 mod transactions;
 mod trim;
 mod truncate;
+mod usage;
 
 pub use api::append::{AppendError, Appended, UnknownReason};
 pub(crate) use api::append_reply::{AppendReply, AppendWindow};
@@ -52,7 +53,8 @@ pub(crate) use gate::state::GateState;
 pub use gate::state::Renewal;
 pub(crate) use log::PartitionLog;
 pub use transactions::OpenTransaction;
-pub(crate) use transactions::{DueList, Participant, Replayer};
+pub(crate) use transactions::{DueList, Participant, Replayer, as_append_error};
+pub(crate) use usage::UsageKeeper;
 
 pub(crate) use read::Available;
 pub(crate) use schedule::tail_signal::{ReadyList, TailWatch};

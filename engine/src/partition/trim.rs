@@ -24,6 +24,10 @@ use super::transactions::{REPLAY_RETRY_AFTER, Replayer};
 /// How often retention checks whether the coordinator has confirmed its limits.
 const CONFIRMATION_PAUSE: Duration = Duration::from_millis(100);
 
+/// How long a standalone engine keeps the records of a partition that the program has not opened.
+/// The program may be about to open it with higher limits.
+const UNOPENED_GRACE: Duration = Duration::from_secs(60);
+
 /// How long a trim waits for the followers.
 const TRIM_WAIT: Duration = Duration::from_secs(5);
 
@@ -185,6 +189,10 @@ impl PartitionLog {
             }
             _ => return,
         }
+        let running_for = self.context.clock.now().boottime.saturating_sub(self.context.opened_at);
+        if self.context.is_standalone() && !self.is_in_use() && running_for < UNOPENED_GRACE {
+            return self.watch(Duty::Retention);
+        }
         let now = self.context.retention_time();
         let expiry = self.stored.expiry(now);
         let is_due = expiry.needs_roll || expiry.start.is_some();
@@ -196,6 +204,23 @@ impl PartitionLog {
             return self.apply_retention_in_background();
         }
         self.expiry.set(expiry.next.map(|at| self.context.retention.start_timer(at, self)));
+    }
+
+    /// Returns whether the program has opened this standalone partition, or has appended to it.
+    fn is_in_use(&self) -> bool {
+        self.status.is_opened() || self.status.owned().is_some()
+    }
+
+    /// Applies retention before a standalone engine closes. A short run has had no periodic check.
+    pub(crate) async fn finish_retention(self: &Rc<Self>) {
+        if self.context.is_standalone()
+            && self.stored.settings().retention.is_limited()
+            && self.is_in_use()
+            && !self.has_ended()
+            && let Err(error) = self.apply_retention().await
+        {
+            tracing::warn!(partition = %self.id, %error, "retention was not applied");
+        }
     }
 
     fn apply_retention_in_background(self: &Rc<Self>) {

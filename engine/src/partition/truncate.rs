@@ -486,7 +486,10 @@ impl PartitionLog {
         Ok(())
     }
 
-    async fn read_with_retries(self: &Rc<Self>, read: Read) -> Result<ReadAnswer, ReadError> {
+    pub(super) async fn read_with_retries(
+        self: &Rc<Self>,
+        read: Read,
+    ) -> Result<ReadAnswer, ReadError> {
         let mut attempts = 1;
         loop {
             // Offsets and producer ids are in the batch headers, which are always verified.

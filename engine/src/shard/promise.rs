@@ -99,6 +99,8 @@ fn create_error(error: CreateError) -> PromiseError {
             PromiseError::Busy { retry_after: DESCRIPTOR_RETRY_AFTER }
         }
         CreateError::Restoring { .. }
+        | CreateError::OtherThread
+        | CreateError::Settings(_)
         | CreateError::NameTaken { .. }
         | CreateError::NameAmbiguous { .. }
         | CreateError::IndexMismatch { .. }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use palisade_engine_format::id::{Offset, PartitionId, PartitionName};
 use palisade_engine_io::disk::DiskError;
-use palisade_engine_store::{OpenLogError, Recovery, SetAsideReason};
+use palisade_engine_store::{ChangeError, OpenLogError, Recovery, SetAsideReason};
 
 /// The state of one partition when the engine opened it.
 #[derive(Clone, Debug)]
@@ -138,6 +138,9 @@ pub enum CreateError {
     /// The engine is a `LocalEngine` of another thread. Nothing was done.
     #[error("a `LocalEngine` takes calls only from the thread that opened it")]
     OtherThread,
+    /// The partition exists, but did not take the settings that were passed.
+    #[error("the partition did not take the new settings: {0}")]
+    Settings(#[source] ChangeError),
     /// The engine is closed.
     #[error("the engine is closed")]
     Closed,

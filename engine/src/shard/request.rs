@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use palisade_engine_format::Member;
 use palisade_engine_format::id::{Epoch, JournalId, Offset, PartitionId};
+use palisade_engine_format::usage::Purpose;
 use palisade_engine_io::runtime::LocalFuture;
 use palisade_engine_protocol::{AppendTerms, CopyStatus, Message};
 use palisade_engine_store::{
@@ -43,8 +44,31 @@ pub(crate) enum Change {
     Set(Setting),
     /// Continue an empty log at the offset.
     StartAt(Offset),
+    /// Reserve the log for state that was found up to the offset.
+    Claim(Purpose, Offset),
+    /// Take the usage from the last batch.
+    Examine,
     /// Drain the partition, mark it clean and reject further requests.
     Close,
+}
+
+impl Change {
+    /// Returns whether the change would delete records now or later.
+    pub(super) fn deletes_records(self) -> bool {
+        match self {
+            Change::Trim(_) | Change::Truncate(_) | Change::StartAt(_) => true,
+            Change::Alter(settings) => settings.retention.is_limited(),
+            Change::Set(Setting::Compaction(compaction)) => compaction.is_some(),
+            Change::Set(setting) => {
+                PartitionSettings::default().with(setting).retention.is_limited()
+            }
+            Change::Roll
+            | Change::ApplyRetention
+            | Change::Claim(..)
+            | Change::Examine
+            | Change::Close => false,
+        }
+    }
 }
 
 /// What the handle that asks for a change may do.
@@ -52,6 +76,8 @@ pub(crate) enum Change {
 pub(crate) struct Caller {
     /// The only epoch in which the change may take effect, or `Epoch::NONE` for any.
     pub(crate) epoch: Epoch,
+    /// Whether it is the task that keeps the partition's state.
+    pub(crate) is_state: bool,
 }
 
 /// Builds a task on the shard's thread, given the shard's `Environment` as [`Any`].

@@ -17,12 +17,13 @@ use std::time::Duration;
 use futures_util::future::{Either, select};
 use futures_util::stream::{self, StreamExt};
 use palisade_engine_format::id::{JournalId, Offset, PartitionId, StreamId};
+use palisade_engine_format::usage::Usage;
 use palisade_engine_format::{DirectoryMode, Identity};
 use palisade_engine_io::runtime::Turn;
 use palisade_engine_store::{
     ChangeError, CompactionError, FileBudget, FileIo, FoundPartition, JournalFault, Layout,
-    OpenLogError, ParentSyncs, ReadError, SetAside, Setting, ShardLimits, StoreSetup, StoredLog,
-    find_partitions, list_journals, remove_unfinished_journals, replica_lists,
+    OpenLogError, ParentSyncs, ReadError, SetAside, Setting, ShardLimits, Signal, StoreSetup,
+    StoredLog, find_partitions, list_journals, remove_unfinished_journals, replica_lists,
 };
 use tokio::sync::{Semaphore, oneshot};
 
@@ -41,7 +42,7 @@ use super::watchdog::Watchdog;
 use crate::partition::connections::Connections;
 use crate::partition::{
     AppendError, Compactor, GateState, GrantError, LogContext, PartitionLog, Replayer,
-    SelfElectError, SharedStatus,
+    SelfElectError, SharedStatus, UsageKeeper,
 };
 use crate::replica::environment::ShardEnvironment;
 
@@ -138,6 +139,8 @@ pub(crate) struct Shard {
     environment: Box<dyn Any>,
     intake: Intake,
     order: CallOrder,
+    /// Notified in each loop iteration.
+    activity: Rc<Signal>,
     /// Indexed by slot. An entry is `None` after its partition was deleted or reopened.
     partitions: RefCell<Vec<Option<OpenPartition>>>,
     pub(super) slots: RefCell<BTreeMap<PartitionId, Slot>>,
@@ -194,6 +197,7 @@ impl Shard {
             environment: environment.original,
             intake: Intake::default(),
             order: CallOrder::default(),
+            activity: Rc::default(),
             partitions: RefCell::default(),
             slots: RefCell::default(),
             offline: RefCell::default(),
@@ -219,7 +223,17 @@ impl Shard {
         let logs = shard.logs().into_iter().filter(|log| log.has_transactions());
         let replay = async |log| Replayer(&log).run_at_open().await;
         stream::iter(logs).for_each_concurrent(shard.setup.opened_at_once, replay).await;
+        if shard.context.is_standalone() {
+            shard.examine_unknown_logs().await;
+        }
         Ok((shard, opened))
+    }
+
+    /// Finds the state that older releases have stored, before any call or retention can touch it.
+    async fn examine_unknown_logs(&self) {
+        let logs = self.logs().into_iter().filter(|log| log.stored.usage() == Usage::Unknown);
+        let examine = async |log| UsageKeeper(&log).examine().await;
+        stream::iter(logs).for_each_concurrent(self.setup.opened_at_once, examine).await;
     }
 
     async fn open_all(&self, found: Vec<FoundPartition>) -> Result<ShardOpened, OpenLogError> {
@@ -278,7 +292,9 @@ impl Shard {
         self.context.save_committed_in_background();
         let runtime = self.context.runtime.clone();
         let has_partitions = !self.slots.borrow().is_empty();
-        let watchdog = Watchdog::new(&self.context, self.setup.counters.clone(), has_partitions);
+        let counters = self.setup.counters.clone();
+        let watchdog =
+            Watchdog::new(&self.context, counters, self.activity.clone(), has_partitions);
         runtime.spawn(Box::pin(watchdog.run()));
         loop {
             let is_last = self.setup.mailbox.is_close_asked();
@@ -318,6 +334,7 @@ impl Shard {
     /// before the close.
     fn run_iteration(self: &Rc<Self>, is_last: bool) {
         self.setup.counters.turns.add(1);
+        self.activity.notify_waiters();
         self.context.store.begin_iteration();
         self.receive_requests(is_last);
         self.setup.mailbox.announce_room();
@@ -422,6 +439,8 @@ impl Shard {
             let admit = |log: Rc<PartitionLog>| async move { log.admit_before_close().await };
             stream::iter(self.logs()).for_each_concurrent(None, admit).await;
             self.context.store.begin_closing();
+            let retain = async |log: Rc<PartitionLog>| log.finish_retention().await;
+            stream::iter(self.logs()).for_each_concurrent(CLOSED_AT_ONCE, retain).await;
             // Wait for the creations in progress, which may carry a promise, and for deletions,
             // which drain their logs. No new one starts after this point.
             self.claims.all_freed().await;
@@ -621,8 +640,8 @@ impl Shard {
         reply: Reply<Offset, ChangeError>,
     ) {
         let Some(log) = self.log(slot) else { return };
-        // The partition must not stall while a deletion waits for other machines.
-        let is_replicated = !self.context.is_standalone()
+        // The partition must not stall while a deletion waits for other machines, or only tidies up.
+        let runs_aside = (!self.context.is_standalone() || caller.is_state)
             && matches!(change, Change::Trim(_) | Change::ApplyRetention);
         self.in_turn(slot, |turn| async move {
             if change == Change::Close {
@@ -631,7 +650,7 @@ impl Shard {
                 log.queue_emptied().await;
             }
             let change = apply_change(log, change, caller);
-            let changed = if is_replicated {
+            let changed = if runs_aside {
                 turn.end_once_started(change).await
             } else {
                 turn.end_after(change).await
@@ -793,7 +812,15 @@ async fn apply_change(
     caller: Caller,
 ) -> Result<Offset, ChangeError> {
     log.check_bound(caller.epoch)?;
+    if log.stored.usage().is_state() && change.deletes_records() && !caller.is_state {
+        return Err(ChangeError::HoldsState);
+    }
     match change {
+        Change::Claim(purpose, end) => UsageKeeper(&log).claim(purpose, end).await,
+        Change::Examine => {
+            UsageKeeper(&log).examine().await;
+            Ok(log.status().watermarks.load().log_end)
+        }
         Change::Trim(to) => log.trim(to, caller.epoch).await,
         Change::Truncate(to) => log.truncate(to, caller.epoch).await,
         Change::Roll => log.roll().await,

@@ -1,15 +1,24 @@
 //! The periodic task of a shard. It proves that the shard runs, updates its gauges, and starts the
 //! duties that depend on time: lag samples, repairs, retention and compaction.
+//!
+//! An idle shard of a standalone engine has only one round a second, on the store's beat.
 
+use std::pin::pin;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
+
+use futures_util::future::{Either, select};
+use palisade_engine_store::Signal;
 
 use super::counters::ShardCounters;
 use crate::partition::LogContext;
 
 /// The pause between two rounds.
 const ROUND_PAUSE: Duration = Duration::from_millis(100);
+
+/// The rounds in a second. A shard is idle after so many without a loop iteration.
+const ROUNDS_PER_BEAT: u64 = 10;
 
 /// Rounds between two samples of replica lag: 0.5 s.
 const LAG_EVERY: u64 = 5;
@@ -31,7 +40,11 @@ const ROUNDS_AFTER_RESTART: [u64; 4] = [5, 10, 20, 50];
 pub(super) struct Watchdog {
     context: Weak<LogContext>,
     counters: Arc<ShardCounters>,
+    /// Notified in each iteration of the shard's loop.
+    activity: Rc<Signal>,
     round: u64,
+    /// The rounds since the loop's last iteration.
+    quiet_rounds: u64,
     /// When replica lag was last sampled, on CLOCK_BOOTTIME.
     lag_sampled_at: Duration,
     /// When retention was last checked, on the same clock.
@@ -44,13 +57,16 @@ impl Watchdog {
     pub(super) fn new(
         context: &Rc<LogContext>,
         counters: Arc<ShardCounters>,
+        activity: Rc<Signal>,
         has_partitions: bool,
     ) -> Watchdog {
         Watchdog {
             context: Rc::downgrade(context),
             awaits_grants: has_partitions && !context.is_standalone(),
             counters,
+            activity,
             round: 0,
+            quiet_rounds: 0,
             lag_sampled_at: Duration::ZERO,
             retention_checked_at: Duration::ZERO,
             has_opaque_format: false,
@@ -62,9 +78,23 @@ impl Watchdog {
         while let Some(context) = self.context.upgrade().filter(|it| !it.store.env.is_closing()) {
             self.time_no_op(&context).await;
             self.do_duties(&context);
+            let is_idle = self.quiet_rounds >= ROUNDS_PER_BEAT
+                && context.is_standalone()
+                && context.store.is_at_rest();
             let runtime = context.runtime.clone();
+            let beat = context.store.beat.clone();
             drop(context);
-            runtime.rest(ROUND_PAUSE).await;
+            let turns = self.counters.turns.get();
+            if is_idle
+                && let Either::Left(_) =
+                    select(pin!(beat.wait(1)), pin!(self.activity.notified())).await
+            {
+                self.round = self.round.next_multiple_of(ROUNDS_PER_BEAT);
+            } else {
+                runtime.rest(ROUND_PAUSE).await;
+            }
+            let is_quiet = self.counters.turns.get() == turns;
+            self.quiet_rounds = if is_quiet { self.quiet_rounds + 1 } else { 0 };
         }
     }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use palisade_engine_format::transaction::{Decision, TransactionId};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::commit_hold::{CommitHold, Held};
 use super::finisher::{Command, Finished, Finisher};
@@ -32,6 +32,8 @@ pub struct Coordinator {
     /// It has one command for each request in flight.
     pub(super) finisher: mpsc::UnboundedSender<Command>,
     pub(super) hold: Arc<CommitHold>,
+    /// Notified when a transaction is unfinished, because the finisher rests while none is.
+    pub(super) has_work: Arc<Notify>,
 }
 
 /// Who makes a request.
@@ -83,10 +85,10 @@ impl Coordinator {
         log: Partition,
         participants: Arc<dyn Participants>,
     ) -> Result<Coordinator, StateError> {
-        let table = TableHandle::open(&log, Purpose::Transactions).await?;
+        let table = TableHandle::start(&log, Purpose::Transactions).await?;
         let (finisher, commands) = mpsc::unbounded_channel();
         let hold = Arc::new(CommitHold::new(table.clone(), log.clone()));
-        let coordinator = Coordinator { table, log, finisher, hold };
+        let coordinator = Coordinator { table, log, finisher, hold, has_work: Arc::default() };
         let finisher = Finisher::new(&coordinator, participants);
         coordinator.log.spawn(move |runtime| finisher.run(runtime, commands));
         Ok(coordinator)
@@ -215,6 +217,14 @@ impl Coordinator {
         .await
     }
 
+    /// Lets the caller wait for the end of the id's last transaction, if that is decided.
+    pub(super) async fn delivery(
+        &self,
+        requester: Requester,
+    ) -> Result<Delivery, TransactionError> {
+        Ok(self.change(requester, |_, _, _| Ok(((), Vec::new()))).await?.1)
+    }
+
     /// Hands an id over to a user. Returns whether the id exists.
     pub async fn assign(&self, name: String, owner: String) -> Result<bool, TransactionError> {
         let assigned = self.change(Requester { name, user: None }, move |record, _, _| {
@@ -267,6 +277,7 @@ impl Coordinator {
         rule: impl FnOnce(&mut Option<Record>, Ledger<'_>, Moment) -> Ruled<T> + Send + 'static,
     ) -> Result<(T, Delivery), TransactionError> {
         let finisher = self.finisher.clone();
+        let has_work = self.has_work.clone();
         let moment = self.moment();
         let job = move |task: &mut TableTask| {
             let ledger = Ledger(task.table());
@@ -280,6 +291,9 @@ impl Coordinator {
             let Some(record) = record else { return Ok((answer, Delivery(None))) };
             changes.extend(ledger.replacing(&name, before.as_ref(), &record));
             ledger::write(task, &changes, moment.now, moment.fresh_producer)?;
+            if record.is_unfinished() {
+                has_work.notify_one();
+            }
             let finished = matches!(record.phase, Phase::Ending(_)).then(|| {
                 let (reply, finished) = oneshot::channel();
                 // Without the finisher, the reply is dropped and reads as `Closed`.

@@ -49,11 +49,10 @@ pub enum TransactionError {
     /// An earlier call on this transaction has failed or was cancelled.
     #[error("an earlier call on this transaction has failed, so it can only be aborted")]
     EarlierFailed,
-    /// The partition belongs to another engine, or the groups were not passed to
-    /// [`Transactions::open`](super::Transactions::open).
-    #[error("{partition} is in another engine, or holds groups that `Transactions::open` lacked")]
+    /// The partition or the state belongs to another engine.
+    #[error("{partition} is in another engine")]
     Foreign {
-        /// The partition, or the one that stores the groups.
+        /// The partition, or the one that holds the state.
         partition: PartitionName,
     },
     /// The engine runs under a coordinator. Use the transactions of its cluster.
@@ -65,12 +64,15 @@ pub enum TransactionError {
     /// The positions were not stored, or may not have been.
     #[error(transparent)]
     Group(#[from] GroupError),
+    /// The keyed state was not changed. A condition may have failed, or another transaction may hold
+    /// a key.
+    #[error(transparent)]
+    Write(StateError),
     /// The log of the transactions has failed, or its disk is full.
     #[error(transparent)]
     State(#[from] StateError),
-    /// The log of the transactions has failed while it stored the commit. After the next
-    /// [`Transactions::open`](super::Transactions::open), the transaction is either committed or
-    /// aborted everywhere.
+    /// The log of the transactions has failed while it stored the commit. Once the engine has started
+    /// another producer or was opened again, the transaction is committed or aborted everywhere.
     #[error("it is unknown whether the transaction has committed: {0}")]
     Unknown(StateError),
     /// The transaction is decided for good, but a partition has not learned that. The coordinator

@@ -1,19 +1,21 @@
 //! The coordinator's background task. It brings each decision to the participants until all have
 //! it, aborts the transactions that have exceeded their timeout, and forgets idle ids.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{LocalBoxFuture, select};
 use futures_util::stream::{self, FuturesUnordered, StreamExt};
 use palisade_engine_format::id::PartitionId;
 use palisade_engine_format::transaction::{Decision, TransactionId};
 use palisade_engine_io::runtime::Runtime;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::TransactionError;
 use super::commit_hold::CommitHold;
@@ -26,10 +28,10 @@ use crate::keyed::table::Table;
 use crate::keyed::table_task::{TableHandle, TableTask};
 use crate::partition::Freshness;
 
-/// How often timeouts are checked, and failed deliveries are repeated.
+/// How often timeouts are checked and failed deliveries are repeated, while there is a transaction.
 const TICK: Duration = Duration::from_millis(250);
-/// Idle ids are looked for once in this many ticks, which is an hour.
-const TICKS_PER_SWEEP: u64 = 4 * 3600;
+/// How often idle ids are looked for.
+const SWEEP_EVERY: Duration = Duration::from_secs(3600);
 /// The most ends of one transaction in flight.
 const ENDS_AT_ONCE: usize = 1024;
 
@@ -58,7 +60,9 @@ enum Done {
     Undecided(String, TransactionId),
     /// The disk has refused the abort of a dropped transaction.
     NotAbandoned(String, Session),
-    Tick,
+    Tick {
+        is_idle: bool,
+    },
     Other,
 }
 
@@ -69,6 +73,9 @@ pub(super) struct Finisher {
     commands: mpsc::WeakUnboundedSender<Command>,
     participants: Arc<dyn Participants>,
     hold: Arc<CommitHold>,
+    has_work: Arc<Notify>,
+    /// When idle ids are next looked for, on CLOCK_BOOTTIME.
+    sweep_at: Cell<Duration>,
 }
 
 impl Finisher {
@@ -79,6 +86,8 @@ impl Finisher {
             commands: coordinator.finisher.downgrade(),
             participants,
             hold: coordinator.hold.clone(),
+            has_work: coordinator.has_work.clone(),
+            sweep_at: Cell::default(),
         }
     }
 
@@ -90,8 +99,7 @@ impl Finisher {
         let mut endings = BTreeMap::<TransactionId, Ending>::new();
         let mut not_abandoned = BTreeMap::new();
         let mut work = FuturesUnordered::new();
-        let mut ticks = 0;
-        work.push(self.tick(Box::pin(async {}), ticks));
+        work.push(self.tick(Box::pin(async {})));
         loop {
             tokio::select! {
                 biased;
@@ -118,12 +126,11 @@ impl Finisher {
                         }
                     }
                     Done::NotAbandoned(name, session) => _ = not_abandoned.insert(name, session),
-                    Done::Tick => {
+                    Done::Tick { is_idle } => {
                         for (name, session) in std::mem::take(&mut not_abandoned) {
                             self.coordinator().inspect(|it| it.abandon(name, session));
                         }
-                        ticks += 1;
-                        work.push(self.tick(runtime.rest(TICK), ticks));
+                        work.push(self.tick(self.rest(runtime.clone(), is_idle)));
                     }
                     Done::Other => {}
                 },
@@ -146,8 +153,13 @@ impl Finisher {
 
     fn coordinator(&self) -> Option<Coordinator> {
         let finisher = self.commands.upgrade()?;
-        let hold = self.hold.clone();
-        Some(Coordinator { table: self.table.clone(), log: self.log.clone(), finisher, hold })
+        Some(Coordinator {
+            table: self.table.clone(),
+            log: self.log.clone(),
+            finisher,
+            hold: self.hold.clone(),
+            has_work: self.has_work.clone(),
+        })
     }
 
     fn attempt(
@@ -202,33 +214,49 @@ impl Finisher {
         Ok(self.table.post(complete).await?)
     }
 
-    fn tick(&self, rest: LocalBoxFuture<'static, ()>, ticks: u64) -> LocalBoxFuture<'_, Done> {
+    /// Resolves when the next tick is due. Without transactions, that is the next sweep.
+    fn rest(&self, runtime: Rc<dyn Runtime>, is_idle: bool) -> LocalBoxFuture<'_, ()> {
         Box::pin(async move {
-            rest.await;
-            let mut result = self.continue_unfinished().await;
-            if ticks.is_multiple_of(TICKS_PER_SWEEP) {
-                result = result.and(self.forget_idle().await);
+            if is_idle {
+                let until_sweep =
+                    self.sweep_at.get().saturating_sub(self.log.clock().now().boottime);
+                select(pin!(self.has_work.notified()), runtime.sleep(until_sweep)).await;
             }
-            if let Err(error) = result {
-                tracing::debug!(%error, "the transactions are checked again at the next tick");
-            }
-            Done::Tick
+            runtime.rest(TICK).await;
         })
     }
 
-    /// Aborts the overdue transactions, and has the decided ones delivered.
-    async fn continue_unfinished(&self) -> Finished {
+    fn tick<'a>(&'a self, rest: LocalBoxFuture<'a, ()>) -> LocalBoxFuture<'a, Done> {
+        Box::pin(async move {
+            rest.await;
+            let mut result = self.continue_unfinished().await;
+            let now = self.log.clock().now().boottime;
+            if now >= self.sweep_at.get() {
+                self.sweep_at.set(now + SWEEP_EVERY);
+                result = self.forget_idle().await.and(result);
+            }
+            if let Err(error) = &result {
+                tracing::debug!(%error, "the transactions are checked again at the next tick");
+            }
+            Done::Tick { is_idle: matches!(result, Ok(0)) }
+        })
+    }
+
+    /// Aborts the overdue transactions, and has the decided ones delivered. Returns how many were
+    /// unfinished.
+    async fn continue_unfinished(&self) -> Result<usize, TransactionError> {
         let now = self.log.clock().wall();
         let find_due = move |table: &Table| {
             let mut names = Ledger(table).names(false, "", usize::MAX);
+            let unfinished = names.len();
             names.retain(|name| match Ledger(table).record(name) {
                 Ok(Some(record)) => record.phase != Phase::Open || record.is_overdue(now),
                 Ok(None) | Err(_) => true,
             });
-            names
+            (unfinished, names)
         };
-        let due = self.table.read(Freshness::Known, find_due).await?;
-        let Some(coordinator) = self.coordinator() else { return Ok(()) };
+        let (unfinished, due) = self.table.read(Freshness::Known, find_due).await?;
+        let Some(coordinator) = self.coordinator() else { return Ok(unfinished) };
         let expire = |name| {
             coordinator.change(Requester { name, user: None }, |record, _, moment| {
                 record.iter_mut().for_each(|record| record.expire(moment));
@@ -236,7 +264,7 @@ impl Finisher {
             })
         };
         let results = stream::iter(due).map(expire).buffer_unordered(ENDS_AT_ONCE);
-        results.fold(Ok(()), async |all, result| all.and(result.map(drop))).await
+        results.fold(Ok(unfinished), async |all, result| result.and(all)).await
     }
 
     async fn forget_idle(&self) -> Finished {

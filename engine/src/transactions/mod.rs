@@ -1,8 +1,6 @@
-//! Appends to several partitions and stores consumer positions, all or nothing.
+//! Appends to several partitions, and changes keyed state and consumer positions, all or nothing.
 //!
 //! ```
-//! use palisade_engine::groups::Groups;
-//! use palisade_engine::transactions::Transactions;
 //! # use palisade_engine::*;
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -12,10 +10,8 @@
 //! # let invoices = engine.open_partition(&"invoices/0".parse()?).await?;
 //! # let audit = engine.open_partition(&"audit/0".parse()?).await?;
 //! # orders.append(RecordBatch::single(b"tea")?, AppendOptions::default()).await?;
-//! let groups = Groups::open(engine.open_partition(&"orders-groups/0".parse()?).await?).await?;
-//! let log = engine.open_partition(&"transactions/0".parse()?).await?;
-//! let transactions = Transactions::open(&engine, log, [groups.clone()]).await?;
-//! let mut producer = transactions.producer("billing").await?; // fences its predecessor
+//! let groups = engine.groups("orders").await?;
+//! let mut producer = engine.producer("billing").await?; // fences its predecessor
 //!
 //! let joined = groups.join("billing", vec![0]).await?;
 //! let read = orders.read(Read::from(joined.offsets[0].unwrap_or(Offset::ZERO))).await?;
@@ -35,8 +31,8 @@
 //! Reads end at a partition's [stable offset](crate::Partition::stable_offset), so an open
 //! transaction also holds back the records that others append after it. Aborted records, and the
 //! one offset that ends a transaction in each partition, are read as
-//! [gaps](crate::RecordLayout::Gap). [`blocking::Transactions`](crate::blocking::Transactions) has
-//! the same calls for a program without an executor.
+//! [gaps](crate::RecordLayout::Gap). [`blocking::Engine::producer`](crate::blocking::Engine::producer)
+//! has the same calls for a program without an executor.
 
 pub(crate) mod commit_hold;
 #[doc(hidden)]
@@ -44,6 +40,7 @@ pub mod coordinator;
 mod error;
 mod finisher;
 mod ledger;
+mod own_coordinators;
 mod participants;
 mod producer;
 mod record;
@@ -52,6 +49,7 @@ mod standalone;
 use std::time::Duration;
 
 pub use error::TransactionError;
+pub(crate) use own_coordinators::{depend_on, end_last_run, hold_commits, is_own_log};
 #[doc(inline)]
 pub use palisade_engine_format::transaction::{Decision, TransactionId};
 pub use producer::{Transaction, TransactionalProducer};

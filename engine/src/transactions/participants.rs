@@ -27,7 +27,7 @@ pub struct Participant {
     pub id: PartitionId,
     /// The name of its stream.
     pub stream: StreamName,
-    /// Whether the partition stores consumer groups, and not the transaction's records.
+    /// Whether the partition stores consumer groups or keyed state, and not the transaction's records.
     pub holds_positions: bool,
 }
 

@@ -13,7 +13,8 @@ use super::participants::Participant;
 use super::{Session, TransactionError, Transactions};
 use crate::groups::{GroupError, Groups};
 use crate::handles::{Append, Appender, Partition};
-use crate::partition::{AppendError, Appended};
+use crate::keyed::{KeyedState, StateBatch};
+use crate::partition::{AppendError, Appended, Isolation};
 
 /// Sequence numbers count records, and wrap at this value; see [`Sequences::CountRecords`].
 const SEQUENCE_END: u64 = 1 << 31;
@@ -23,7 +24,7 @@ const SEQUENCE_END: u64 = 1 << 31;
 const TICKETS_AT_ONCE: usize = 512;
 
 /// Runs the transactions of one transactional id, one at a time. Create one with
-/// [`Transactions::producer`].
+/// [`Engine::producer`](crate::Engine::producer).
 #[derive(Debug)]
 pub struct TransactionalProducer {
     transactions: Transactions,
@@ -31,9 +32,11 @@ pub struct TransactionalProducer {
     session: Session,
     /// The coordinator may have begun a transaction in this session, and has not reported its end.
     has_begun: bool,
+    /// How the last transaction ends. `None` while only the coordinator knows that.
+    outcome: Option<Decision>,
 }
 
-/// Appends and positions that take effect together, or not at all. Dropping it aborts it.
+/// Appends, changes of keyed state and positions that take effect together, or not at all. Dropping it aborts it.
 #[derive(Debug)]
 #[must_use = "a transaction that is dropped is aborted"]
 pub struct Transaction<'a> {
@@ -57,12 +60,35 @@ impl TransactionalProducer {
         requester: Requester,
         session: Session,
     ) -> TransactionalProducer {
-        TransactionalProducer { transactions, requester, session, has_begun: false }
+        TransactionalProducer {
+            transactions,
+            requester,
+            session,
+            has_begun: false,
+            outcome: Some(Decision::Abort),
+        }
     }
 
     /// Begins a transaction. Its timeout runs from its first append or position.
     pub fn begin(&mut self) -> Transaction<'_> {
+        self.outcome = Some(Decision::Abort);
         Transaction { producer: self, id: None, writers: BTreeMap::new(), is_broken: false }
+    }
+
+    /// Returns how the last transaction has ended, for example after its commit was cancelled or has
+    /// failed. A transaction that is still undecided is aborted. After `Commit`, readers see it.
+    ///
+    /// # Errors
+    ///
+    /// [`TransactionError::Fenced`] if a successor has taken over, or an error of a commit. The call
+    /// may be repeated.
+    pub async fn outcome(&mut self) -> Result<Decision, TransactionError> {
+        if self.has_begun {
+            let (decided, _) = self.decide(Decision::Abort).await?;
+            self.outcome.get_or_insert(decided.decision);
+        }
+        self.transactions.coordinator.delivery(self.requester.clone()).await?.wait().await?;
+        Ok(self.outcome.expect("only a transaction that has begun is undecided"))
     }
 
     async fn join(
@@ -116,8 +142,34 @@ impl Transaction<'_> {
         partition: &Partition,
         batch: RecordBatch,
     ) -> Result<Appended, TransactionError> {
+        self.append_expecting(partition, None, batch).await
+    }
+
+    /// Like [`append`](Self::append), but only if the partition has no record from `expected` on.
+    /// Pass the offset after the last record that you have read: the gaps that transactions have left
+    /// since do not count. Use the batch's offset from the result.
+    ///
+    /// # Errors
+    ///
+    /// [`AppendError::OffsetMismatch`] if another writer was first, even in a transaction that is
+    /// still open. The others are those of [`append`](Self::append).
+    pub async fn append_at(
+        &mut self,
+        partition: &Partition,
+        expected: Offset,
+        batch: RecordBatch,
+    ) -> Result<Appended, TransactionError> {
+        self.append_expecting(partition, Some(expected), batch).await
+    }
+
+    async fn append_expecting(
+        &mut self,
+        partition: &Partition,
+        expected: Option<Offset>,
+        batch: RecordBatch,
+    ) -> Result<Appended, TransactionError> {
         self.start_call()?;
-        let appended = self.submit(partition, batch).await?.await;
+        let appended = self.submit(partition, expected, batch).await?.await;
         let appended = self.explain(appended).await?;
         self.is_broken = false;
         Ok(appended)
@@ -135,7 +187,7 @@ impl Transaction<'_> {
         batch: RecordBatch,
     ) -> Result<(), TransactionError> {
         self.start_call()?;
-        drop(self.submit(partition, batch).await?);
+        drop(self.submit(partition, None, batch).await?);
         self.is_broken = false;
         Ok(())
     }
@@ -156,18 +208,39 @@ impl Transaction<'_> {
     ) -> Result<(), TransactionError> {
         self.start_call()?;
         let offsets = offsets.into_iter().collect();
-        let (id, name) = groups.storage();
-        let known = self.producer.transactions.local.groups.get(id);
-        if !known.is_some_and(|known| known.is_same_state(groups)) {
-            return Err(TransactionError::Foreign { partition: name.clone() });
-        }
         let ticket = groups.ticket();
-        let id = self.join(vec![Participant::new(*id, name.stream.clone(), true)]).await?;
+        let id = self.include_state(groups.partition()).await?;
         let stored = ticket.for_transaction(id).commit(group, generation, offsets).await;
         if let Err(GroupError::TransactionEnded) = stored {
             self.producer.join(Vec::new(), Joining::Verify).await?;
         }
         stored?;
+        self.is_broken = false;
+        Ok(())
+    }
+
+    /// Applies a batch to keyed state, if the transaction commits. Its conditions are checked now,
+    /// and see the transaction's earlier writes. Until the transaction ends, other callers read the
+    /// old values, and cannot change a key that the batch names.
+    ///
+    /// All writes of one transaction to one state must fit into one
+    /// [batch](crate::keyed::BATCH_BYTES_MAX), in which each call takes about 1 KiB more.
+    ///
+    /// # Errors
+    ///
+    /// [`TransactionError::Write`], and those of [`append`](Self::append).
+    pub async fn write(
+        &mut self,
+        state: &KeyedState,
+        batch: StateBatch,
+    ) -> Result<(), TransactionError> {
+        self.start_call()?;
+        let ticket = state.ticket();
+        let id = self.include_state(state.partition()).await?;
+        if !state.defer(id, ticket, batch).await.map_err(TransactionError::Write)? {
+            self.producer.join(Vec::new(), Joining::Verify).await?;
+            return Err(AppendError::TransactionEnded.into());
+        }
         self.is_broken = false;
         Ok(())
     }
@@ -179,7 +252,8 @@ impl Transaction<'_> {
     ///
     /// The transaction is aborted, unless the error says that it
     /// [may have committed](TransactionError::may_have_committed). If the future is dropped, the
-    /// transaction is either committed or aborted everywhere.
+    /// transaction is either committed or aborted everywhere, and
+    /// [`TransactionalProducer::outcome`] tells which.
     pub async fn commit(mut self) -> Result<(), TransactionError> {
         if let Err(error) = self.flush().await {
             if let Err(failure) = self.abort().await {
@@ -188,6 +262,7 @@ impl Transaction<'_> {
             return Err(error);
         }
         if self.id.is_none() {
+            self.producer.outcome = Some(Decision::Commit);
             return Ok(());
         }
         let unknown = |error| match error {
@@ -196,7 +271,9 @@ impl Transaction<'_> {
             }
             error => error,
         };
+        self.producer.outcome = None;
         let (outcome, delivery) = self.producer.decide(Decision::Commit).await.map_err(unknown)?;
+        self.producer.outcome = Some(outcome.decision);
         match outcome.decision {
             Decision::Commit => delivery.wait().await.map_err(unknown),
             Decision::Abort => Err(TransactionError::Expired),
@@ -248,8 +325,16 @@ impl Transaction<'_> {
         Ok(*self.id.insert(id))
     }
 
+    /// Adds the partition of groups or of keyed state.
+    async fn include_state(&mut self, log: &Partition) -> Result<TransactionId, TransactionError> {
+        if !self.producer.transactions.engine.holds(log) {
+            return Err(TransactionError::Foreign { partition: log.name().clone() });
+        }
+        self.join(vec![Participant::new(log.id(), log.name().stream.clone(), true)]).await
+    }
+
     async fn add_writers(&mut self, mut new: Vec<&Partition>) -> Result<(), TransactionError> {
-        let engine = &self.producer.transactions.local.engine;
+        let engine = &self.producer.transactions.engine;
         if let Some(foreign) = new.iter().find(|partition| !engine.holds(partition)) {
             return Err(TransactionError::Foreign { partition: foreign.name().clone() });
         }
@@ -275,16 +360,21 @@ impl Transaction<'_> {
     async fn submit(
         &mut self,
         partition: &Partition,
+        expected: Option<Offset>,
         batch: RecordBatch,
     ) -> Result<Append, TransactionError> {
         if !self.writers.contains_key(&partition.id()) {
             self.add_writers(vec![partition]).await?;
         }
+        let expected_offset = match expected {
+            Some(expected) => Some(after_gaps(partition, expected).await),
+            None => None,
+        };
         let Session { producer: id, epoch } = self.producer.session;
         let writer = self.writers.get_mut(&partition.id()).expect("it was just added");
         let producer = Producer { id, epoch: epoch.into(), sequence: writer.sequence };
         writer.sequence = (writer.sequence + u64::from(batch.records())) % SEQUENCE_END;
-        let options = AppendOptions { producer, ..AppendOptions::default() };
+        let options = AppendOptions { producer, expected_offset, ..AppendOptions::default() };
         let submitted = writer.appender.append(batch, options).await;
         self.explain(submitted).await
     }
@@ -298,9 +388,18 @@ impl Transaction<'_> {
     }
 }
 
+/// Returns the stable offset if readers see no record from `offset` up to it, and otherwise `offset`.
+/// The append compares the result with the log end, so a failed read can only make it refuse.
+async fn after_gaps(partition: &Partition, offset: Offset) -> Offset {
+    let stable = partition.stable_offset();
+    let mut records = partition.clone().with_isolation(Isolation::Stable).records(offset..stable);
+    if offset < stable && records.next().await.is_none() { stable } else { offset }
+}
+
 impl Drop for Transaction<'_> {
     fn drop(&mut self) {
-        let TransactionalProducer { transactions, requester, session, has_begun } = &*self.producer;
+        let TransactionalProducer { transactions, requester, session, has_begun, .. } =
+            &*self.producer;
         if *has_begun {
             transactions.coordinator.abandon(requester.name.clone(), *session);
         }

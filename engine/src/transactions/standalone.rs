@@ -1,103 +1,43 @@
-//! The transactions of a standalone engine, whose participants are all in this process.
+//! The handle to the transactions of a standalone engine.
 
-use std::collections::BTreeMap;
-use std::error::Error;
-use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, join_all};
-use palisade_engine_format::id::{Epoch, PartitionId};
-use palisade_engine_format::transaction::{Decision, TransactionId};
-
-use super::coordinator::{Coordinator, Renewal, Requester};
-use super::participants::{Participant, Participants};
+use super::coordinator::{Coordinator, Requester};
 use super::producer::TransactionalProducer;
-use super::{Phase, TIMEOUT_DEFAULT, TransactionError, TransactionStatus};
-use crate::groups::Groups;
-use crate::handles::{Engine, Partition};
+use super::{TIMEOUT_DEFAULT, TransactionError, TransactionStatus, own_coordinators};
+use crate::handles::Engine;
 
-/// Coordinates the transactions of a standalone engine. A handle is cheap to clone.
-///
-/// Its state lives in a partition of its own, which follows the rules of a
-/// [`KeyedState`](crate::keyed::KeyedState).
+/// The coordinator of a standalone engine's transactions. A handle is cheap to clone, and keeps the
+/// engine open.
 #[derive(Clone, Debug)]
 pub struct Transactions {
     pub(super) coordinator: Coordinator,
-    pub(super) local: Arc<LocalParticipants>,
-}
-
-#[derive(Debug)]
-pub(super) struct LocalParticipants {
     pub(super) engine: Engine,
-    pub(super) groups: BTreeMap<PartitionId, Groups>,
 }
 
-impl Transactions {
-    /// Loads the state from `log`, aborts the transactions that the last run has left open, and
-    /// completes those that it has decided. `groups` are all that transactions store positions in.
-    ///
-    /// Call this after each start, even if the program begins no transaction. Until then, those of
-    /// the last run hold back the readers of their partitions. A transaction that cannot be ended
-    /// now, for example on a full disk, is ended in the background.
+impl Engine {
+    /// Starts the producer with the transactional id `name`; see [`Transactions::producer`].
     ///
     /// # Errors
     ///
-    /// [`TransactionError::StandaloneOnly`], [`TransactionError::Foreign`], or the
-    /// [`State`](TransactionError::State) error of [`KeyedState::open`](crate::keyed::KeyedState).
-    pub async fn open(
-        engine: &Engine,
-        log: Partition,
-        groups: impl IntoIterator<Item = Groups>,
-    ) -> Result<Transactions, TransactionError> {
-        if !engine.holds(&log) {
-            return Err(TransactionError::Foreign { partition: log.name().clone() });
-        }
-        if log.state_epoch() != Some(Epoch::NONE) {
-            return Err(TransactionError::StandaloneOnly);
-        }
-        let groups = BTreeMap::from_iter(groups.into_iter().map(|it| (it.storage().0, it)));
-        // Their failure to take an end would be mistaken for their deletion.
-        if let Some((_, foreign)) = groups.iter().find(|(id, _)| engine.lacks(id)) {
-            return Err(TransactionError::Foreign { partition: foreign.storage().1.clone() });
-        }
-        let local = Arc::new(LocalParticipants { engine: engine.clone(), groups });
-        let coordinator = Coordinator::open(log, local.clone()).await?;
-        engine.coordinators().add(&coordinator.hold);
-        let transactions = Transactions { coordinator, local };
-        if let Err(error) = transactions.recover().await {
-            transactions.close().await;
-            return Err(error);
-        }
-        Ok(transactions)
+    /// Those of [`transactions`](Self::transactions) and [`Transactions::producer`].
+    pub async fn producer(&self, name: &str) -> Result<TransactionalProducer, TransactionError> {
+        self.transactions().await?.producer(name).await
     }
 
-    async fn recover(&self) -> Result<(), TransactionError> {
-        let unfinished = self.list().await?;
-        let mut participants = unfinished.iter().flat_map(|status| &status.participants);
-        if let Some(participant) = participants.find(|it| self.local.lacks_groups(it)) {
-            return Err(TransactionError::Foreign { partition: participant.name() });
-        }
-        let end = async |TransactionStatus { name, session, phase, .. }| {
-            let requester = Requester { name: name.clone(), user: None };
-            // A decided transaction keeps its decision.
-            let renewal =
-                if phase == Phase::Open { Renewal::NewSession } else { Renewal::KeepSession };
-            let decided = self.coordinator.end(requester, session, Decision::Abort, renewal).await;
-            if decided.is_err() && phase == Phase::Open {
-                self.coordinator.abandon(name, session);
-            }
-            decided?.1.wait().await
-        };
-        for ended in join_all(unfinished.into_iter().map(end)).await {
-            match ended {
-                Err(TransactionError::State(error)) if !error.is_disk_full() => Err(error)?,
-                Err(error) => tracing::warn!(%error, "a transaction of the last run has not ended"),
-                Ok(()) => {}
-            }
-        }
-        Ok(())
+    /// Returns the engine's coordinator, to list transactions or to choose their timeout.
+    ///
+    /// # Errors
+    ///
+    /// [`TransactionError::StandaloneOnly`], or [`TransactionError::State`] if the coordinator's log
+    /// cannot be created or read.
+    pub async fn transactions(&self) -> Result<Transactions, TransactionError> {
+        let coordinator = own_coordinators::coordinator(self).await?;
+        Ok(Transactions { coordinator, engine: self.clone() })
     }
+}
 
+impl Transactions {
     /// Starts the producer with the transactional id `name`. Any earlier producer of that name is
     /// fenced, and its open transaction is aborted before this returns.
     ///
@@ -138,41 +78,10 @@ impl Transactions {
         Ok(self.coordinator.list(false, String::new(), usize::MAX).await?)
     }
 
-    /// Closes the state for all clones of this handle and all their producers. Open transactions
-    /// stay open until the next [`open`](Self::open).
+    /// Stops the coordinator and all its producers, as a crash would. Open transactions are aborted
+    /// by the next call of [`Engine::transactions`] or [`Engine::producer`], or by the next open. A
+    /// program does not need this call: the coordinator closes with its engine.
     pub async fn close(&self) {
         self.coordinator.close().await;
-    }
-}
-
-impl LocalParticipants {
-    fn lacks_groups(&self, participant: &Participant) -> bool {
-        participant.holds_positions
-            && !self.groups.contains_key(&participant.id)
-            && !self.engine.lacks(&participant.id)
-    }
-}
-
-impl Participants for LocalParticipants {
-    fn end<'a>(
-        &'a self,
-        participant: &'a Participant,
-        id: TransactionId,
-        decision: Decision,
-    ) -> BoxFuture<'a, Result<(), Box<dyn Error + Send + Sync>>> {
-        Box::pin(async move {
-            let end = async {
-                if participant.holds_positions {
-                    let groups =
-                        self.groups.get(&participant.id).ok_or("its groups are not open")?;
-                    return Ok(groups.end_transaction(id, decision).await?);
-                }
-                let partition = self.engine.partition(&participant.id).ok_or("it is offline")?;
-                Ok(partition.end_transaction(id, decision).await.map(drop)?)
-            };
-            end.await.or_else(
-                |error| if self.engine.lacks(&participant.id) { Ok(()) } else { Err(error) },
-            )
-        })
     }
 }

@@ -54,6 +54,10 @@ pub enum ChangeError {
         /// The stable offset, which is the highest offset allowed.
         stable: Offset,
     },
+    /// The partition holds a queue, consumer groups, keyed state or transactions, which the change
+    /// would damage. To give that state up, delete its stream.
+    #[error("the partition holds a queue or other state, which this change would damage")]
+    HoldsState,
     /// The change needs a log without records. Trim it to `log_end` first.
     #[error("the log has records, from offset {log_start} to {log_end}")]
     NotEmpty {

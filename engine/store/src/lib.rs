@@ -25,6 +25,7 @@
     reason = "most public items are only for the engine"
 )]
 
+mod beat;
 mod counters;
 mod environment;
 mod error;
@@ -40,6 +41,7 @@ mod settings;
 mod signal;
 mod store;
 
+pub use beat::Beat;
 pub use counters::{Counter, LogCounters};
 pub use environment::{ShardEnv, StoreSetup};
 pub use error::{ChangeError, ReadError};

@@ -11,6 +11,7 @@ use palisade_engine_io::arena::Extent;
 use palisade_engine_io::disk::{Disk, DiskError};
 use tokio::sync::Mutex;
 
+use crate::beat::Beat;
 use crate::environment::{ShardEnv, StoreSetup};
 use crate::gauge::Gauge;
 use crate::jobs::flush::Flusher;
@@ -70,6 +71,7 @@ pub struct Store {
     pub recoverer: Recoverer,
     pub(crate) cleaner: Rc<FileCleaner>,
     pub(crate) tick: Tick,
+    pub beat: Rc<Beat>,
 
     /// Small groups that are being written to segments.
     pub(crate) small_writes: Gauge,
@@ -116,6 +118,7 @@ impl Store {
                 recoverer: Recoverer::new(env.clone()),
                 cleaner: FileCleaner::new(env.file_io()),
                 tick: Tick::default(),
+                beat: Beat::new(env.runtime.clone()),
                 small_writes: Gauge::default(),
                 index_rebuilds: Gauge::default(),
                 started: Gauge::default(),
@@ -208,6 +211,11 @@ impl Store {
         self.memory.age_tail();
         self.defragment_arena();
         self.env.gate.admit_waiting();
+    }
+
+    /// Returns whether no work of the store depends on the watchdog's next round.
+    pub fn is_at_rest(&self) -> bool {
+        !self.env.gate.has_waiters() && self.env.counters.oldest_write_us.get() == 0
     }
 
     /// Returns whether a flush runs, or appends wait for one.

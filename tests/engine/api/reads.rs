@@ -4,7 +4,7 @@
 use std::os::unix::fs::FileExt;
 use std::rc::Rc;
 
-use palisade_engine::error::{AppendError, ReadError};
+use palisade_engine::error::ReadError;
 use palisade_engine::id::Offset;
 use palisade_engine::io::arena::Arena;
 use palisade_engine::io::clock::{Clock, WallTime};
@@ -12,7 +12,7 @@ use palisade_engine::io::disk::Disk;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::{
     ARENA_BYTES_MIN, AppendOptions, Engine, EngineConfig, IoChoice, Partition, Read, RecordBatch,
-    StoredBatch, Verification, Wait,
+    StoredBatch, Verification,
 };
 use palisade_engine_io::simulated::{SimulatedMachine, SimulatedRuntime};
 

@@ -125,20 +125,15 @@ fn unsuitable_partitions_are_refused() -> Outcome {
             .set(Setting::RetentionBytes(Some(1 << 30)))
             .await?;
         Groups::open(engine.open_partition(&name("groups/0")).await?).await?.close().await;
-        let first = open("busy/0").await?;
-        let trimmed = open("trimmed/0").await?;
-        trimmed.put("key", "value").await?;
-        trimmed.close().await;
-        engine.open_partition(&name("trimmed/0")).await?.trim(Offset(1)).await?;
+        let emptied = engine.open_partition(&name("emptied/0")).await?;
+        emptied.start_at(Offset(7)).await?;
 
         assert!(matches!(open("records/0").await, Err(StateError::Foreign { offset: Offset(0) })));
         assert!(matches!(open("groups/0").await, Err(StateError::Foreign { .. })));
         assert!(matches!(open("retained/0").await, Err(StateError::HasRetention)));
-        assert!(matches!(open("trimmed/0").await, Err(StateError::SnapshotMissing { .. })));
-        assert!(matches!(open("busy/0").await, Err(StateError::InUse)));
+        assert!(matches!(open("emptied/0").await, Err(StateError::SnapshotMissing { .. })));
         assert_eq!(records.watermarks().log_end, Offset(1));
-        drop(first);
-        open("busy/0").await?;
+        records.append(RecordBatch::single(b"more")?, AppendOptions::default()).await?;
         Ok(())
     })
 }

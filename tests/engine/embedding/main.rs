@@ -10,8 +10,10 @@ mod managing;
 mod names;
 mod open_files;
 mod partition_limit;
+mod programs;
 mod queues;
 mod reopening;
+mod state_protection;
 mod transactions;
 mod truncations;
 

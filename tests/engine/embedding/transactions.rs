@@ -21,10 +21,12 @@ macro_rules! on_both_disks {
 
 mod coordinator;
 mod full_disk;
+mod keyed;
 mod log_changes;
 mod long_aborts;
 mod many_aborts;
 mod offline_reads;
+mod outcomes;
 mod positions;
 mod reads;
 mod recovery;
@@ -33,6 +35,7 @@ mod refusals;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use palisade_engine::blocking::WaitExt;
 use palisade_engine::groups::Groups;
 use palisade_engine::transactions::{
     Phase, Transaction, TransactionError, TransactionalProducer, Transactions,
@@ -43,6 +46,7 @@ use palisade_tests::{RealWorld, SimulatedWorld, World};
 
 use crate::TARGET;
 
+const COORDINATOR: &str = "__transactions/0";
 const NOTHING: [&str; 0] = [];
 
 /// An engine with two logs, consumer groups, and transactions over them.
@@ -63,8 +67,7 @@ impl Shop {
         let invoices = open(&engine, "invoices/0").await;
         let audit = open(&engine, "audit/0").await;
         let groups = Groups::open(open(&engine, "groups/0").await).await.expect("the groups open");
-        let log = open(&engine, "transactions/0").await;
-        let transactions = Transactions::open(&engine, log, [groups.clone()]).await;
+        let transactions = engine.transactions().await;
         Shop { engine, invoices, audit, groups, transactions: transactions.expect("they open") }
     }
 
@@ -275,7 +278,7 @@ fn empty_transaction_writes_nothing(world: &impl World) {
     let shop = Shop::open(world);
     world.run(async {
         let mut producer = shop.producer("billing").await;
-        let log = open(&shop.engine, "transactions/0").await;
+        let log = open(&shop.engine, COORDINATOR).await;
         let end = log.watermarks().log_end;
 
         producer.begin().commit().await.unwrap();
@@ -339,11 +342,9 @@ fn blocking_calls_commit_and_abort() {
     let engine = blocking::Engine::from(world.open());
     let open = |partition| engine.open_partition(&name(partition)).unwrap();
     let invoices = open("invoices/0");
-    let groups = blocking::wait(Groups::open(open("groups/0").as_async().clone())).unwrap();
-    let generation = blocking::wait(groups.join("billing", vec![0])).unwrap().generation;
-    let transactions =
-        blocking::Transactions::open(&engine, open("transactions/0"), [groups.clone()]).unwrap();
-    let mut producer = transactions.producer("billing").unwrap();
+    let groups = engine.groups("orders").wait().unwrap();
+    let generation = groups.join("billing", vec![0]).wait().unwrap().generation;
+    let mut producer = engine.producer("billing").unwrap();
 
     let mut aborted = producer.begin();
     aborted.append(&invoices, record("coffee")).unwrap();

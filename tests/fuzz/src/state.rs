@@ -9,7 +9,7 @@ use palisade_engine::groups::Groups;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::keyed::KeyedState;
 use palisade_engine::queue::{Queue, Settlement};
-use palisade_engine::transactions::{Decision, TransactionId, Transactions};
+use palisade_engine::transactions::{Decision, TransactionId};
 use palisade_engine::{AppendOptions, Engine, Offset, Partition, RecordBatch};
 use palisade_tests::world::name;
 use palisade_tests::{SimulatedWorld, World, batch};
@@ -34,11 +34,14 @@ fn open_and_use(input: &[u8]) -> Used {
     let (&purpose, body) = input.split_first().ok_or("the input is empty")?;
     let world = SimulatedWorld::new(1);
     let engine = world.open_as(small_engine).expect("the engine opens");
-    let partition = world.partition(&engine);
-    // The seeds name the stream of this partition, whose id is random, by a placeholder.
+    let stream = if purpose == TRANSACTIONS { "__transactions" } else { "s" };
+    let partition = world.run(engine.open_partition(&name(&format!("{stream}/0"))))?;
+    let other = world.run(engine.open_partition(&name("other/1")))?;
+    let own_stream = if purpose == TRANSACTIONS { other.id() } else { partition.id() }.stream;
+    // The seeds name a stream of this engine, whose id is random, by a placeholder.
     let mut body = body.to_vec();
     while let Some(at) = body.windows(OWN_STREAM.len()).position(|it| it == OWN_STREAM) {
-        body[at..][..OWN_STREAM.len()].copy_from_slice(&partition.id().stream.0.to_be_bytes());
+        body[at..][..OWN_STREAM.len()].copy_from_slice(&own_stream.0.to_be_bytes());
     }
     let entry = [&b"PSTATE"[..], &[purpose, WHOLE_SNAPSHOT], &[0; 8], &body].concat();
     world.run(async {
@@ -49,7 +52,7 @@ fn open_and_use(input: &[u8]) -> Used {
         match purpose {
             QUEUE => use_queue(partition, world.runtime()).await,
             GROUPS => use_groups(partition).await,
-            TRANSACTIONS => use_transactions(&engine, partition, world.runtime()).await,
+            TRANSACTIONS => use_transactions(&engine, world.runtime()).await,
             _ => use_keyed(partition).await,
         }
     })
@@ -86,9 +89,8 @@ async fn use_groups(partition: Partition) -> Used {
     Ok(groups.delete("g").await?)
 }
 
-async fn use_transactions(engine: &Engine, log: Partition, runtime: &impl Runtime) -> Used {
-    engine.open_partition(&name("s/1")).await?;
-    let transactions = Transactions::open(engine, log, []).await?;
+async fn use_transactions(engine: &Engine, runtime: &impl Runtime) -> Used {
+    let transactions = engine.transactions().await?;
     transactions.list().await?;
     let mut producer = transactions.producer("p").await?;
     let mut transaction = producer.begin();
@@ -122,7 +124,7 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
     let groups = [vec![GROUPS], pair(b"n", &[2], b""), pair(b"pg\0\0\0\0\0", &[2, 9], b"note")];
     let key = [&b"t"[..], OWN_STREAM, &7_u64.to_be_bytes(), b"\0\0\0\x01pg\0\0\0\0\0"].concat();
     let pending = [groups.concat(), pair(&key, &[2, 12], b"")];
-    // The producer 7 has an open transaction in the partition `s/1`.
+    // The producer 7 has an open transaction in the partition `other/1`.
     let record = [&b"\0\0"[..], &7_u64.to_le_bytes(), b"\x01\0\0\0\x01", &[0; 27]].concat();
     let key = [&b"p"[..], &7_u64.to_be_bytes(), &[0], OWN_STREAM, &[0; 4]].concat();
     let transactions = [

@@ -41,12 +41,10 @@ impl<'a> Bank<'a> {
                 let delay = Duration::from_secs(random.u64(..2));
                 partition.set(compacted(delay)).await.expect("the disk has space");
             }
-            // No transaction has been ended yet, so the log alone must hide the aborted ones.
             super::readers::read_all(books, log, &partition).await;
         }
         let groups = Groups::open(open("groups/0").await).await.expect("the groups open");
-        let log = open("transactions/0").await;
-        let transactions = Transactions::open(&engine, log, [groups.clone()]).await;
+        let transactions = engine.transactions().await;
         Bank { world, books, engine, groups, transactions: transactions.expect("they open") }
     }
 

@@ -107,6 +107,10 @@ impl Run {
         }
     }
 
+    pub(crate) fn can_fail_over(&self) -> bool {
+        self.creation().is_none_or(|creation| creation.replicas != 1)
+    }
+
     /// Returns whether the stream can both commit and elect an owner without any one node.
     fn survives_a_node(&self) -> bool {
         self.creation().is_none_or(|CreateStreamRequest { replicas, ack_quorum, .. }| {

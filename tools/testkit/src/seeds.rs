@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use crate::Report;
 
-const PROGRESS_EVERY: Duration = Duration::from_secs(5);
+pub(crate) const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 
 /// Returns the reports in the order of their seeds. If a seed fails, the last report is that of the
 /// lowest one that does, however many threads there are.

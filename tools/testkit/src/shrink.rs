@@ -1,13 +1,38 @@
 //! Leaves out the faults that a failure does not need.
 
+use std::cell::Cell;
+use std::time::{Duration, Instant};
+
 use crate::fault_mix::FaultNumbers;
+use crate::seeds::{PROGRESS_EVERY, show_progress};
 use crate::{Check, Report};
 
-/// Returns a failure of the same kind from which no single fault can be removed. `run` repeats the
-/// seed with only the given faults.
-pub(crate) fn shrink(failed: Report, run: impl Fn(FaultNumbers) -> Report) -> Report {
+/// Returns a failure of the same kind from which no single fault can be removed, or the smallest one
+/// that was found within `time_max`. `run` repeats the seed with only the given faults.
+#[expect(clippy::disallowed_methods, reason = "the limit and the progress are in real time")]
+pub(crate) fn shrink(
+    failed: Report,
+    time_max: Duration,
+    run: impl Fn(FaultNumbers) -> Report,
+) -> Report {
     let first = failed.violations[0].clone();
+    let began = Instant::now();
+    let shown_at = Cell::new(began);
+    let runs = Cell::new(0);
     let attempt = |kept: FaultNumbers| {
+        if began.elapsed() >= time_max {
+            return None;
+        }
+        if shown_at.get().elapsed() >= PROGRESS_EVERY {
+            shown_at.set(Instant::now());
+            let left_s = time_max.saturating_sub(began.elapsed()).as_secs();
+            show_progress(&format!(
+                "shrinking: {} runs, trying {} faults, at most {left_s} s left",
+                runs.get(),
+                kept.len()
+            ));
+        }
+        runs.set(runs.get() + 1);
         let report = run(kept);
         let found = report.violations.first()?;
         // A script may fail merely because one of its faults is missing.
@@ -48,6 +73,9 @@ mod tests {
             report
         };
 
-        assert_eq!(shrink(run((0..9).collect()), run).fault_numbers, [1, 4, 6].into());
+        let shrunk = |time_max| shrink(run((0..9).collect()), time_max, run).fault_numbers;
+
+        assert_eq!(shrunk(Duration::MAX), [1, 4, 6].into());
+        assert_eq!(shrunk(Duration::ZERO).len(), 9);
     }
 }

@@ -29,6 +29,7 @@ const REPLAYED_ONE_OF: u64 = 25;
 pub struct Simulation {
     run: Run,
     threads: Option<NonZeroUsize>,
+    shrinking_max: Duration,
 }
 
 impl Simulation {
@@ -62,7 +63,7 @@ impl Simulation {
             kept_faults: None,
             script: None,
         };
-        Simulation { run, threads: None }
+        Simulation { run, threads: None, shrinking_max: Duration::from_secs(60) }
     }
 
     /// Has the kit create the clients' stream, with one partition and three replicas. With
@@ -111,6 +112,12 @@ impl Simulation {
     /// Sets how many seeds run at the same time. The default is one for each core.
     pub fn threads(mut self, threads: NonZeroUsize) -> Simulation {
         self.threads = Some(threads);
+        self
+    }
+
+    /// Sets for how much real time a failure is shrunk. The default is a minute.
+    pub fn shrink_for(mut self, time_max: Duration) -> Simulation {
+        self.shrinking_max = time_max;
         self
     }
 
@@ -191,7 +198,8 @@ impl Simulation {
     /// # Errors
     ///
     /// The lowest seed that has a violation, shrunk to the faults that it needs. With random
-    /// faults, it is also an error if no failover of any seed has overlapped a request.
+    /// faults and several replicas, it is also an error if no failover of any seed has overlapped a
+    /// request.
     ///
     /// # Panics
     ///
@@ -215,15 +223,15 @@ impl Simulation {
         if last.has_failed() && kept.is_none() && faults > 0 {
             let (seed, first) = (last.seed, &last.violations[0]);
             show_progress(&format!("seed {seed} has failed: {first}; shrinking {faults} faults"));
-            last = shrink(last, |kept| self.run_with(seed, Some(kept)));
+            last = shrink(last, self.shrinking_max, |kept| self.run_with(seed, Some(kept)));
         }
         // One replayed seed need not have a failover.
         let is_replay = chosen_seeds.is_some() && reports.is_empty();
-        if self.run.has_random_faults && !could_find_races && !is_replay && !last.has_failed() {
+        let needs_failover = self.run.has_random_faults && self.run.can_fail_over();
+        if needs_failover && !could_find_races && !is_replay && !last.has_failed() {
             let text = "no seed has reached a failover that overlapped a request, so this run could \
-                        not have found a race: give the stream several replicas, run more seeds, \
-                        enable faults that stop an owner, and send each append to the broker that \
-                        the kit names";
+                        not have found a race: run more seeds, enable faults that stop an owner, \
+                        and send each append to the broker that the kit names";
             last.fail(Check::Run, text);
         }
         if let Some(path) = std::env::var_os(TIMELINE_VARIABLE)

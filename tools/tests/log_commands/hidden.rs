@@ -3,7 +3,6 @@
 use std::ops::ControlFlow;
 use std::path::Path;
 
-use palisade_engine::transactions::Transactions;
 use palisade_engine::{AppendOptions, Engine, IoChoice, Offset, RecordBatch, blocking, offline};
 
 use super::{append, palisade, read, scratch};
@@ -16,8 +15,7 @@ fn write_all_kinds(directory: &Path) {
     blocking::wait(async {
         let log = engine.open_partition(&"s/0".parse().unwrap()).await.unwrap();
         log.trim(Offset(1)).await.unwrap();
-        let state = engine.open_partition(&"transactions/0".parse().unwrap()).await.unwrap();
-        let transactions = Transactions::open(&engine, state, []).await.unwrap();
+        let transactions = engine.transactions().await.unwrap();
         let mut producer = transactions.producer("billing").await.unwrap();
         let mut aborted = producer.begin();
         aborted.append(&log, record("aborted")).await.unwrap();

@@ -164,9 +164,9 @@ pub enum AppendError {
     /// because some replica may run a release without them.
     #[error("transactions are not allowed on this node yet")]
     TransactionsOff,
-    /// The partition holds a queue, consumer groups or keyed state, and takes no part in
-    /// transactions as a log.
-    #[error("the partition holds a queue or other state, and cannot take a transaction's records")]
+    /// The partition holds consumer groups, keyed state or transactions, which only their own calls
+    /// may change. Or it holds a queue, and the batch belongs to a transaction.
+    #[error("the partition holds a queue or other state, and cannot take these records")]
     HoldsState,
     /// The partition has used up its 2^64 offsets.
     #[error("no offsets are left after {log_end}")]

@@ -91,6 +91,7 @@ pub(crate) struct AppendReply {
     share: Option<WindowShare>,
     is_shed: bool,
     may_use_reserve: bool,
+    is_from_state: bool,
 }
 
 impl AppendReply {
@@ -104,12 +105,28 @@ impl AppendReply {
     }
 
     fn to(receiver: Receiver) -> AppendReply {
-        AppendReply { receiver, share: None, is_shed: false, may_use_reserve: false }
+        AppendReply {
+            receiver,
+            share: None,
+            is_shed: false,
+            may_use_reserve: false,
+            is_from_state: false,
+        }
     }
 
     /// Makes this the reply of an append that helps to end a transaction.
     pub(crate) fn using_reserve(self) -> AppendReply {
         AppendReply { may_use_reserve: true, ..self }
+    }
+
+    /// Says whether the append comes from the task that keeps the partition's state.
+    #[inline]
+    pub(crate) fn sent_by_state(self, is_from_state: bool) -> AppendReply {
+        AppendReply { is_from_state, ..self }
+    }
+
+    pub(crate) fn is_from_state(&self) -> bool {
+        self.is_from_state
     }
 
     /// Returns whether the append may use the disk's reserve.

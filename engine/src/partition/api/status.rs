@@ -1,9 +1,10 @@
 //! A partition's status for other threads, mostly in atomics that its shard writes.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use palisade_engine_format::id::{Epoch, NodeId, Offset};
+use palisade_engine_format::usage::Usage;
 use palisade_engine_format::watermarks::SharedWatermarks;
 use palisade_engine_io::disk::DiskError;
 use palisade_engine_protocol::ReplicaLag;
@@ -47,6 +48,10 @@ pub(crate) struct SharedStatus {
     first_unstable: AtomicU64,
     is_replaying: AtomicBool,
     has_transactions: AtomicBool,
+    /// One more than the byte of the log's usage, or 0 if that is unknown.
+    usage: AtomicU8,
+    /// Whether the program has opened the partition, and so has had the chance to state its limits.
+    is_opened: AtomicBool,
     promised: AtomicU64,
     owned: AtomicU64,
     /// The owned epoch, once it is ready for appends.
@@ -97,6 +102,23 @@ impl SharedStatus {
 
     pub(crate) fn has_transactions(&self) -> bool {
         self.has_transactions.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_usage(&self, usage: Usage) {
+        self.usage.store(usage.to_byte().map_or(0, |byte| byte + 1), Ordering::Release);
+    }
+
+    pub(crate) fn usage(&self) -> Usage {
+        let byte = self.usage.load(Ordering::Acquire).checked_sub(1);
+        byte.and_then(Usage::from_byte).unwrap_or(Usage::Unknown)
+    }
+
+    pub(crate) fn set_opened(&self) {
+        self.is_opened.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn is_opened(&self) -> bool {
+        self.is_opened.load(Ordering::Acquire)
     }
 
     /// Call this before the watermarks that it belongs to are published.

@@ -43,6 +43,9 @@ impl Participant {
             return Ok(());
         }
         log.stored.lifecycle().check_open()?;
+        if log.stored.usage().is_state() {
+            return Err(ChangeError::HoldsState);
+        }
         let set = |spans| log.state.borrow_mut().sequencer.set_transactions(spans);
         let log_end = log.state.borrow().sequencer.watermarks().log_end;
         set(Some(Spans::starting_at(log_end)));
@@ -118,7 +121,8 @@ impl Participant {
     }
 }
 
-fn as_append_error(error: ChangeError) -> AppendError {
+/// Converts the error of saving a row.
+pub(crate) fn as_append_error(error: ChangeError) -> AppendError {
     match error {
         ChangeError::DiskFull { path, available_bytes, needed_bytes } => {
             AppendError::DiskFull { path, available_bytes, needed_bytes }
@@ -126,6 +130,7 @@ fn as_append_error(error: ChangeError) -> AppendError {
         ChangeError::TooFewFiles { error } => AppendError::TooFewFiles { error },
         ChangeError::Stopped { error } => AppendError::Stopped { error },
         ChangeError::Closed => AppendError::Closed,
+        ChangeError::HoldsState => AppendError::HoldsState,
         // Saving a row fails in no other way.
         _ => AppendError::Busy { retry_after: LIMIT_RETRY_AFTER },
     }

@@ -2,16 +2,13 @@
 
 use std::cell::Cell;
 use std::rc::Rc;
-use std::time::Duration;
 
 use crate::jobs::erasure::Eraser;
 use crate::jobs::repair::file_audit::FileAudit;
 use crate::parts::files::disk_account::Pressure;
 use crate::store::Store;
 
-const TICK: Duration = Duration::from_secs(1);
-
-/// The number of ticks between two checks for idle partitions with segment files.
+/// The number of seconds between two checks for idle partitions with segment files.
 const IDLE_TICKS: u32 = 30;
 
 /// Starts the periodic jobs of a shard.
@@ -29,10 +26,10 @@ impl Tick {
         FileAudit::start(store);
         Eraser::start(store);
         let shard = Rc::downgrade(store);
-        let runtime = store.env.runtime.clone();
+        let beat = store.beat.clone();
         store.env.runtime.spawn(Box::pin(async move {
             for tick in (1..=IDLE_TICKS).cycle() {
-                runtime.sleep(TICK).await;
+                beat.wait(1).await;
                 let Some(store) = shard.upgrade().filter(|it| !it.env.is_closing()) else { return };
                 check_space(&store, tick == 1).await;
                 if tick == IDLE_TICKS {

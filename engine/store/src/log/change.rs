@@ -7,6 +7,7 @@ use std::rc::Rc;
 use palisade_engine_format::compaction::CompactionState;
 use palisade_engine_format::entries::Reset;
 use palisade_engine_format::id::{Epoch, Offset};
+use palisade_engine_format::usage::Usage;
 use palisade_engine_format::{BatchStamp, Descriptor, LogPoint, ProducerEntry};
 use tokio::sync::MutexGuard;
 
@@ -132,6 +133,19 @@ impl<'a> Change<'a> {
             return Ok(());
         }
         self.save_with(settings, CheckpointIntent::default()).await
+    }
+
+    /// Durably records the log's usage, as [`StoredLog::assume_usage`] sets it. After an error the
+    /// old usage and settings are in force.
+    pub async fn set_usage(&self, usage: Usage) -> Result<(), ChangeError> {
+        let log = self.log;
+        let old_usage = log.usage();
+        let old_settings = log.settings();
+        log.assume_usage(usage);
+        self.save().await.inspect_err(|_| {
+            log.usage.set(old_usage);
+            log.settings.set(old_settings);
+        })
     }
 
     /// After an error the old settings are in force, because a restart would bring them back, and a

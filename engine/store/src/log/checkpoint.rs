@@ -82,7 +82,12 @@ impl StoredLog {
             self.files.begin_checkpoint();
             let was_unsaved = self.files.take_unsaved();
             let spans = self.timestamps.borrow().spans();
-            let tail = RowTail { transactions, compaction: compaction.clone(), spans };
+            let tail = RowTail {
+                transactions,
+                compaction: compaction.clone(),
+                spans,
+                usage: self.usage(),
+            };
             let written = writer.write_with_tail(&self.store, &checkpoint, tail).await;
             if written.is_err() && was_unsaved {
                 self.files.mark_unsaved();

@@ -34,6 +34,7 @@ use palisade_engine_format::epoch_history::EpochHistory;
 use palisade_engine_format::id::{Epoch, Offset, PartitionId, PartitionName};
 use palisade_engine_format::row::RowTail;
 use palisade_engine_format::rules::CompactionRule;
+use palisade_engine_format::usage::Usage;
 use palisade_engine_format::{Checkpoint, LogPoint, WallTime, Watermarks};
 use palisade_engine_io::disk::{DiskError, DiskOperation};
 use palisade_engine_io::prefetch::prefetch;
@@ -72,6 +73,7 @@ pub struct StoredLog {
     pub(crate) offsets: Offsets,
     pub(crate) timestamps: RefCell<Timestamps>,
     needs_keys: Cell<bool>,
+    pub(crate) usage: Cell<Usage>,
     pub(crate) is_replicating: Cell<bool>,
     pub(crate) is_submit_scheduled: Cell<bool>,
     pub(crate) waits: Waits,
@@ -139,7 +141,8 @@ impl StoredLog {
         epochs.extend(history.entries());
         let end = LogPoint::new(epochs.last().map_or(Epoch::NONE, |last| last.epoch), next_offset);
         let segments = SegmentSet::new(closed, quarantined, active.as_ref(), next);
-        let RowTail { transactions, compaction, spans } = store.packs.table.state().row_tail(&id);
+        let RowTail { transactions, compaction, spans, usage } =
+            store.packs.table.state().row_tail(&id);
         let stored = Rc::new(StoredLog {
             store,
             listener: OnceCell::new(),
@@ -148,6 +151,7 @@ impl StoredLog {
             offsets: Offsets::new(log_start, end),
             timestamps: RefCell::new(Timestamps::new(spans, log_start..next_offset)),
             needs_keys: Cell::new(false),
+            usage: Cell::new(usage),
             is_replicating: Cell::new(false),
             reserve_opened_for: Cell::new(None),
             is_submit_scheduled: Cell::new(false),
@@ -191,6 +195,21 @@ impl StoredLog {
     #[inline]
     pub fn settings(&self) -> PartitionSettings {
         self.settings.get()
+    }
+
+    #[inline]
+    pub fn usage(&self) -> Usage {
+        self.usage.get()
+    }
+
+    /// Sets the usage that the log's records have shown, and that the next checkpoint records.
+    /// Retention would delete state, so its limits go.
+    pub fn assume_usage(&self, usage: Usage) {
+        self.usage.set(usage);
+        if usage.is_state() {
+            self.settings
+                .set(PartitionSettings { retention: Default::default(), ..self.settings() });
+        }
     }
 
     #[inline]

@@ -3,6 +3,7 @@
 use palisade_engine_format::Checkpoint;
 use palisade_engine_format::id::Offset;
 use palisade_engine_format::row::RowTail;
+use palisade_engine_format::usage::Usage;
 use palisade_engine_io::disk::{Disk, DiskError};
 
 use crate::parts::files::streams::{CHECKPOINT, partition_directory, unless_missing};
@@ -70,7 +71,11 @@ impl RowWriter {
         store: &Store,
         checkpoint: &Checkpoint,
     ) -> Result<(), DiskError> {
-        let tail = store.packs.table.state().row_tail(&checkpoint.partition);
+        let mut tail = store.packs.table.state().row_tail(&checkpoint.partition);
+        if self.sequence == 0 && self.has_row() && store.env.is_standalone() {
+            // This is the first row of a new partition.
+            tail.usage = Usage::Records;
+        }
         self.write_with_tail(store, checkpoint, tail).await
     }
 

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use palisade_engine::error::AppendError;
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::transactions::Transactions;
 use palisade_engine::{AppendOptions, Engine, Offset, Partition};
 use palisade_tests::{SimulatedWorld, World};
 
@@ -98,8 +97,6 @@ fn abort_after_a_restart_uses_the_reserve() {
 
         let engine = open_engine(&world, is_packed);
         world.run(async {
-            let log = open(&engine, "transactions/0").await;
-            let _transactions = Transactions::open(&engine, log, []).await.unwrap();
             world.runtime().sleep(Duration::from_secs(3)).await;
 
             assert!(engine.held_back_partitions().is_empty());

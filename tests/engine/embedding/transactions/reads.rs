@@ -88,7 +88,9 @@ fn every_read_ends_at_the_stable_offset_and_hides_aborts(world: &impl World) {
 
         let engine = open_engine();
         world.run(async {
-            check(&open(&engine, "invoices/0").await).await;
+            let invoices = open(&engine, "invoices/0").await;
+            assert_eq!(values(&invoices).await, ["plain", "tea", "behind"]);
+            assert_eq!(subscribed(&invoices).await, ["plain", "tea", "behind"]);
             for stream in engine.streams() {
                 engine.delete_stream(stream.as_str()).await.unwrap();
             }

@@ -3,23 +3,25 @@
 use std::cell::Cell;
 use std::time::Duration;
 
+use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::transactions::{Decision, TransactionError, Transactions};
+use palisade_engine::transactions::{Decision, TransactionError};
 use palisade_engine::{AppendOptions, Offset, RecordBatch};
+use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_tests::simulated::DIRECTORY;
 use palisade_tests::{SimulatedWorld, World, crash_everywhere, crash_in};
 
 use super::positions::position;
 use super::{NOTHING, Shop, append, open, record, values};
 
 on_both_disks!(
-    open_transaction_holds_readers_back_until_the_next_open_aborts_it,
-    decided_transaction_is_completed_by_the_next_open,
-    closed_participant_gets_its_end_when_it_is_opened_again,
+    opening_the_engine_aborts_the_open_transaction,
+    closed_participant_gets_its_end,
     deleted_participant_is_skipped,
-    groups_of_an_unfinished_transaction_must_be_passed_to_the_next_open,
+    groups_without_a_handle_get_their_end,
 );
 
-fn open_transaction_holds_readers_back_until_the_next_open_aborts_it(world: &impl World) {
+fn opening_the_engine_aborts_the_open_transaction(world: &impl World) {
     let shop = Shop::open(world);
     world.run(async {
         let generation = shop.groups.join("billing", vec![0]).await.unwrap().generation;
@@ -37,22 +39,23 @@ fn open_transaction_holds_readers_back_until_the_next_open_aborts_it(world: &imp
 
     let engine = world.open();
     world.run(async {
-        assert_eq!(values(&open(&engine, "invoices/0").await).await, ["tea"]);
+        assert_eq!(values(&open(&engine, "invoices/0").await).await, ["tea", "behind"]);
         let shop = Shop::on(engine).await;
-        assert_eq!(values(&shop.invoices).await, ["tea", "behind"]);
         assert_eq!(shop.groups.join("billing", vec![0]).await.unwrap().offsets, [None]);
         shop.write(&mut shop.producer("billing").await, "milk").await.commit().await.unwrap();
         assert_eq!(values(&shop.audit).await, ["tea", "milk"]);
     });
 }
 
-/// Commits "tea" while the audit log is closed.
-async fn commit_unfinished(shop: &Shop) {
+/// Commits "tea" while the audit log has stopped.
+async fn commit_unfinished(world: &SimulatedWorld, shop: &Shop) {
     let mut producer = shop.producer("billing").await;
     let transaction = shop.write(&mut producer, "tea").await;
-    shop.audit.close_partition().await.expect("it closes");
+    shop.audit.roll().await.expect("no fault occurs");
+    let fault = Fault::new(DiskOperation::Write, FaultKind::Io).for_ever();
+    world.storage().inject(fault.under(format!("{DIRECTORY}/streams/{}", shop.audit.id().stream)));
 
-    let error = transaction.commit().await.expect_err("the audit log is closed");
+    let error = transaction.commit().await.expect_err("the audit log has stopped");
 
     let TransactionError::Unfinished { decision, partition, .. } = &error else {
         panic!("{error}")
@@ -65,25 +68,29 @@ async fn commit_unfinished(shop: &Shop) {
     assert!(matches!(next, Err(TransactionError::PreviousUnfinished { .. })), "{next:?}");
 }
 
-fn decided_transaction_is_completed_by_the_next_open(world: &impl World) {
-    let shop = Shop::open(world);
-    world.run(commit_unfinished(&shop));
-    world.run(shop.transactions.close());
+#[test]
+fn decided_transaction_is_completed_by_the_next_open() {
+    let world = SimulatedWorld::new(1);
+    let engine = world.open_as(|config| config.limits.journal_bytes = 0).unwrap();
+    let shop = world.run(Shop::on(engine));
+    world.run(commit_unfinished(&world, &shop));
 
     world.kill(shop.engine);
+    world.storage().clear_faults();
 
-    world.run(Shop::open(world).check(&["tea"]));
+    world.run(Shop::open(&world).check(&["tea"]));
 }
 
-fn closed_participant_gets_its_end_when_it_is_opened_again(world: &impl World) {
+fn closed_participant_gets_its_end(world: &impl World) {
     let shop = Shop::open(world);
     world.run(async {
-        commit_unfinished(&shop).await;
+        let mut producer = shop.producer("billing").await;
+        let transaction = shop.write(&mut producer, "tea").await;
+        shop.audit.close_partition().await.unwrap();
 
-        let audit = open(&shop.engine, "audit/0").await;
+        transaction.commit().await.unwrap();
 
-        audit.wait_for(Offset(0)).await.unwrap();
-        assert_eq!(values(&audit).await, ["tea"]);
+        assert_eq!(values(&open(&shop.engine, "audit/0").await).await, ["tea"]);
     });
 }
 
@@ -105,22 +112,19 @@ fn deleted_participant_is_skipped(world: &impl World) {
     });
 }
 
-fn groups_of_an_unfinished_transaction_must_be_passed_to_the_next_open(world: &impl World) {
-    let shop = Shop::open(world);
+fn groups_without_a_handle_get_their_end(world: &impl World) {
+    let engine = world.open();
     world.run(async {
-        let generation = shop.groups.join("billing", vec![0]).await.unwrap().generation;
-        let mut producer = shop.producer("billing").await;
+        let mut producer = engine.producer("billing").await.unwrap();
+        let groups = engine.groups("orders").await.unwrap();
+        let generation = groups.join("billing", vec![0]).await.unwrap().generation;
         let mut transaction = producer.begin();
-        transaction.store(&shop.groups, "billing", generation, [(0, Offset(5))]).await.unwrap();
-        shop.transactions.close().await;
-        let log = open(&shop.engine, "transactions/0").await;
+        transaction.store(&groups, "billing", generation, [(0, Offset(5))]).await.unwrap();
+        drop(groups);
 
-        let refused = Transactions::open(&shop.engine, log.clone(), []).await;
+        transaction.commit().await.unwrap();
 
-        assert!(matches!(refused, Err(TransactionError::Foreign { .. })), "{refused:?}");
-        Transactions::open(&shop.engine, log, [shop.groups.clone()]).await.unwrap();
-        assert!(shop.groups.pending("billing").await.unwrap().is_empty());
-        assert!(transaction.commit().await.is_err());
+        assert_eq!(position(&engine.groups("orders").await.unwrap()).await, Some(Offset(5)));
     });
 }
 
@@ -235,9 +239,8 @@ fn transaction_of_the_last_run_is_aborted_once_there_is_space() {
         let _open = shop.write(&mut producer, "coffee").await;
         fill_disk(&world, &shop).await;
         shop.transactions.close().await;
-        let log = open(&shop.engine, "transactions/0").await;
 
-        let _reopened = Transactions::open(&shop.engine, log, []).await.unwrap();
+        shop.engine.transactions().await.unwrap();
 
         expect_abort_with_space(&world, &shop).await;
     });

@@ -5,16 +5,15 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::try_join_all;
 use palisade_engine::error::AppendError;
-use palisade_engine::groups::Groups;
-use palisade_engine::keyed::{KeyedState, StateError};
+use palisade_engine::keyed::{KeyedState, StateBatch, StateError};
 use palisade_engine::transactions::{
-    Decision, ID_BYTES_MAX, STREAMS_MAX, TIMEOUT_MAX, TransactionError, TransactionId, Transactions,
+    Decision, ID_BYTES_MAX, STREAMS_MAX, TIMEOUT_MAX, TransactionError, TransactionId,
 };
 use palisade_engine::{AppendOptions, Offset, Partition, Producer, RecordBatch};
 use palisade_tests::world::name;
 use palisade_tests::{Cluster, RealWorld, SimulatedWorld, World};
 
-use super::{NOTHING, Shop, open, record, values};
+use super::{COORDINATOR, NOTHING, Shop, open, record, values};
 use crate::TARGET;
 
 on_both_disks!(
@@ -24,7 +23,7 @@ on_both_disks!(
     ticket_keeps_late_batches_out,
     ticket_ends_with_its_open_partition,
     transaction_needs_a_producer,
-    closed_coordinator_refuses_every_call,
+    closed_coordinator_refuses_every_call_until_the_next_one_starts,
 );
 
 fn bad_ids_and_timeouts_are_refused(world: &impl World) {
@@ -74,7 +73,7 @@ fn state_and_transactions_do_not_share_a_partition(world: &impl World) {
     let shop = Shop::open(world);
     world.run(async {
         let mut producer = shop.producer("billing").await;
-        for state in ["groups/0", "transactions/0"] {
+        for state in ["groups/0", COORDINATOR] {
             let state = open(&shop.engine, state).await;
             let refused = producer.begin().append(&state, record("tea")).await;
             assert!(matches!(refused, Err(TransactionError::Append(AppendError::HoldsState))));
@@ -153,12 +152,9 @@ fn transaction_needs_a_producer(world: &impl World) {
     });
 }
 
-fn closed_coordinator_refuses_every_call(world: &impl World) {
+fn closed_coordinator_refuses_every_call_until_the_next_one_starts(world: &impl World) {
     let shop = Shop::open(world);
     world.run(async {
-        let log = open(&shop.engine, "transactions/0").await;
-        let second = Transactions::open(&shop.engine, log, []).await;
-        assert!(matches!(second, Err(TransactionError::State(StateError::InUse))));
         let mut producer = shop.producer("billing").await;
         let transaction = shop.write(&mut producer, "tea").await;
 
@@ -167,6 +163,8 @@ fn closed_coordinator_refuses_every_call(world: &impl World) {
         assert!(matches!(transaction.commit().await, Err(TransactionError::Unknown(_))));
         let refused = shop.transactions.producer("billing").await;
         assert!(matches!(refused, Err(TransactionError::State(StateError::Closed))));
+        shop.engine.producer("billing").await.unwrap();
+        assert!(shop.engine.held_back_partitions().is_empty());
         shop.check(&[]).await;
     });
 }
@@ -178,18 +176,12 @@ fn partitions_and_groups_of_others_are_refused() {
     worlds[0].run(async {
         let is_foreign = |error| matches!(error, Some(TransactionError::Foreign { .. }));
         let mut producer = shop.producer("billing").await;
-        let unlisted = Groups::open(open(&shop.engine, "unlisted/0").await).await.unwrap();
+        let state = other.engine.state("meta").await.unwrap();
 
         assert!(is_foreign(producer.begin().append(&other.audit, record("tea")).await.err()));
-        for groups in [&unlisted, &other.groups] {
-            let stored = producer.begin().store(groups, "billing", 1, [(0, Offset(1))]).await;
-            assert!(is_foreign(stored.err()));
-        }
-        assert!(is_foreign(Transactions::open(&shop.engine, other.audit.clone(), []).await.err()));
-        let log = open(&shop.engine, "second/0").await;
-        assert!(is_foreign(
-            Transactions::open(&shop.engine, log, [other.groups.clone()]).await.err()
-        ));
+        let stored = producer.begin().store(&other.groups, "billing", 1, [(0, Offset(1))]).await;
+        assert!(is_foreign(stored.err()));
+        assert!(is_foreign(producer.begin().write(&state, StateBatch::new()).await.err()));
     });
 }
 
@@ -219,7 +211,7 @@ fn cluster_node_coordinates_nothing_and_takes_part_only_when_allowed() {
         cluster.elect_and_wait(0, &cluster.set(&[0], 1)).await;
         let replica = cluster.replica(0);
 
-        let refused = Transactions::open(&cluster.engine(0), replica.clone(), []).await;
+        let refused = cluster.engine(0).producer("billing").await;
 
         assert!(matches!(refused, Err(TransactionError::StandaloneOnly)));
         assert!(matches!(replica.ticket().await, Err(AppendError::TransactionsOff)));

@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 
 use futures_util::future::join_all;
 use palisade_engine::error::ReadError;
-use palisade_engine::transactions::{Decision, TransactionId, Transactions};
+use palisade_engine::transactions::{Decision, TransactionId};
 use palisade_engine::{AppendOptions, Engine, Partition, Producer, Read};
 use palisade_tests::world::name;
 use palisade_tests::{SimulatedWorld, World, batch};
@@ -17,7 +17,6 @@ use super::edits::Edited;
 use super::samples::{SampleFile, files_of, small_engine};
 
 const LOG: &str = "log/0";
-const COORDINATOR: &str = "transactions/0";
 const COMMITTED: &str = "committed";
 
 pub(crate) fn recover(input: &[u8]) {
@@ -40,8 +39,7 @@ pub(crate) fn recover(input: &[u8]) {
 }
 
 async fn transact(engine: &Engine, log: &Partition) -> Result<(), Box<dyn std::error::Error>> {
-    let coordinator = engine.open_partition(&name(COORDINATOR)).await?;
-    let mut producer = Transactions::open(engine, coordinator, []).await?.producer("p").await?;
+    let mut producer = engine.producer("p").await?;
     let mut transaction = producer.begin();
     transaction.append(log, batch(&["aborted".into()])).await?;
     Ok(transaction.abort().await?)
@@ -76,8 +74,7 @@ fn build(is_killed: bool) -> Vec<SampleFile> {
             join_all((1..=256).map(|id| abort(&log, TransactionId::new(id, number)))).await;
         }
         log.roll().await?;
-        let coordinator = engine.open_partition(&name(COORDINATOR)).await?;
-        let transactions = Transactions::open(&engine, coordinator, []).await?;
+        let transactions = engine.transactions().await?;
         let mut producer = transactions.producer("p").await?;
         for value in [COMMITTED, "dropped", COMMITTED, "open"] {
             let mut transaction = producer.begin();

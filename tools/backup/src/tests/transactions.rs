@@ -32,16 +32,15 @@ async fn restored(fixture: &Fixture, stream: &str) -> Vec<String> {
     values
 }
 
-async fn open(fixture: &Fixture, groups: Option<Groups>) -> (Transactions, [Partition; 2]) {
-    let log = fixture.open("transactions").await;
-    let transactions = Transactions::open(&fixture.engine, log, groups).await.unwrap();
+async fn open(fixture: &Fixture) -> (Transactions, [Partition; 2]) {
+    let transactions = fixture.engine.transactions().await.unwrap();
     (transactions, [fixture.open("debits").await, fixture.open("credits").await])
 }
 
 #[tokio::test]
 async fn open_transaction_is_left_out_and_holds_back_neither_the_backup_nor_other_records() {
     let fixture = Fixture::new();
-    let (transactions, [debits, credits]) = open(&fixture, None).await;
+    let (transactions, [debits, credits]) = open(&fixture).await;
     let mut slow = transactions.producer("slow").await.unwrap();
     let mut fast = transactions.producer("fast").await.unwrap();
     let mut open = slow.begin();
@@ -66,7 +65,7 @@ async fn open_transaction_is_left_out_and_holds_back_neither_the_backup_nor_othe
 #[tokio::test]
 async fn transaction_that_commits_during_the_copy_is_in_the_later_cut_of_a_second_pass() {
     let fixture = Fixture::new();
-    let (transactions, [debits, credits]) = open(&fixture, None).await;
+    let (transactions, [debits, credits]) = open(&fixture).await;
     let outbox = fixture.append("outbox", 100).await;
     let mut producer = transactions.producer("mover").await.unwrap();
     let mut transaction = producer.begin();
@@ -87,7 +86,7 @@ async fn transaction_that_commits_during_the_copy_is_in_the_later_cut_of_a_secon
 async fn overlapping_transactions_are_whole_and_match_their_positions() {
     let fixture = Fixture::new();
     let groups = Groups::open(fixture.open("groups").await).await.unwrap();
-    let (transactions, [debits, credits]) = open(&fixture, Some(groups.clone())).await;
+    let (transactions, [debits, credits]) = open(&fixture).await;
     let is_done = Cell::new(false);
     let work = async |name: &str| {
         let mut producer = transactions.producer(name).await.unwrap();
@@ -122,7 +121,7 @@ async fn overlapping_transactions_are_whole_and_match_their_positions() {
 #[tokio::test]
 async fn stream_whose_open_transaction_has_no_coordinator_is_named_and_left_out() {
     let fixture = Fixture::new();
-    let (transactions, [debits, _]) = open(&fixture, None).await;
+    let (transactions, [debits, _]) = open(&fixture).await;
     let mut producer = transactions.producer("crashed").await.unwrap();
     let mut transaction = producer.begin();
     transaction.append(&debits, batch("1")).await.unwrap();

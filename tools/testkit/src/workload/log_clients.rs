@@ -1,6 +1,6 @@
-//! The clients of one partition. One writer follows the owner. Each broker also has a reader and
-//! two writers that stay with it, so an old and a new owner both have waiting clients. An old
-//! owner is also asked for the records that follow its last acknowledgement.
+//! The clients of one partition. One writer follows the owner. Each broker also has readers and
+//! writers that stay with it, so an old and a new owner both have waiting clients. An old owner is
+//! also asked for the records that follow its last acknowledgement.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -66,6 +66,7 @@ impl LogClients {
                 self.read_after_ownership(broker),
                 self.pipeline_at(broker),
                 self.write_at(broker),
+                self.read_own_writes_at(broker),
             );
         });
         tokio::join!(self.follow_owner(), join_all(at_brokers));
@@ -180,6 +181,28 @@ impl LogClients {
             if self.owner() == Some(broker.number()) {
                 drop(self.append(&mut connection, broker, 1).await);
             }
+        }
+    }
+
+    /// Appends while a second reader asks for the end of the log, and reads the record back as soon
+    /// as it is acknowledged. Both reads usually have the same offset, but need different answers.
+    async fn read_own_writes_at(&self, broker: Member) {
+        let mut writer = self.connect(1);
+        let mut reader = self.connect(1);
+        loop {
+            sleep(SLOW_PAUSE.mul_f64(1.0 + fastrand::f64())).await;
+            if self.owner() != Some(broker.number()) {
+                continue;
+            }
+            let end = self.history.borrow().end();
+            let read_back = async {
+                if let Ok(Outcome::Acknowledged(offset)) = self.append(&mut writer, broker, 1).await
+                {
+                    drop(self.read(&mut writer, broker, offset).await);
+                }
+            };
+            // The history has the records, and a refusal is correct.
+            drop(tokio::join!(self.read(&mut reader, broker, end), read_back));
         }
     }
 

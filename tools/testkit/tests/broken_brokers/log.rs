@@ -19,6 +19,7 @@ use crate::lines::{PipelinedClient, read, read_latest};
 const APPEND_TIMEOUT: Duration = Duration::from_secs(1);
 const PARKED_MAX: Duration = Duration::from_secs(2);
 const CONFIRMATION_AGE_MAX: Duration = Duration::from_secs(10);
+const SHARED_FOR: Duration = Duration::from_millis(20);
 
 /// Tells a forwarded record from a client's.
 const FORWARDED: &str = "forwarded ";
@@ -39,6 +40,7 @@ struct Memory {
     next_sequence: Cell<u64>,
     end_after_append: Cell<Option<u64>>,
     confirmed_at: Cell<Option<Instant>>,
+    last_answer: RefCell<Option<(u64, Instant, Vec<String>)>>,
     late_append: RefCell<Option<Append>>,
     refused: RefCell<Vec<String>>,
     in_flight: RefCell<Vec<String>>,
@@ -205,7 +207,14 @@ impl BrokenLog {
         {
             return Ok(in_flight);
         }
+        if let Some((offset, at, records)) = &*memory.last_answer.borrow()
+            && (*offset, self.mistake) == (from, Mistake::SharesAnswers)
+            && at.elapsed() < SHARED_FOR
+        {
+            return Ok(records.clone());
+        }
         let records = read_latest(&log, from).await?;
+        memory.last_answer.replace(Some((from, Instant::now(), records.clone())));
         memory.confirmed_at.set(Some(Instant::now()));
         let written = memory.written.borrow();
         let cached = |(offset, record)| written.get(&offset).cloned().unwrap_or(record);

@@ -45,6 +45,8 @@ pub(super) enum Mistake {
     KeepsCacheAcrossEpochs,
     /// Misses every change of ownership after the first.
     KeepsFirstEpoch,
+    /// Lets reads from the same offset share one answer for 20 ms.
+    SharesAnswers,
 }
 
 const LOST: &str = "is lost";
@@ -56,7 +58,7 @@ const STALE: &str = "a stale read";
 
 impl Mistake {
     /// Each mistake, with words of which its first violation must have one.
-    pub(super) const ALL: [(Mistake, &[&str]); 21] = [
+    pub(super) const ALL: [(Mistake, &[&str]); 22] = [
         (Mistake::AcknowledgesLocalSync, &[LOST, STALE]),
         (Mistake::RetriesWithoutProducer, &[DUPLICATE]),
         (Mistake::RefusesAfterTimeout, &[REFUSED]),
@@ -78,5 +80,6 @@ impl Mistake {
         (Mistake::TrustsOldConfirmation, &[STALE]),
         (Mistake::KeepsCacheAcrossEpochs, &["served by"]),
         (Mistake::ReadsAtFollower, &[STALE]),
+        (Mistake::SharesAnswers, &[STALE]),
     ];
 }

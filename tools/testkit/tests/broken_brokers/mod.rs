@@ -6,6 +6,7 @@ mod mistake;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
+use palisade_sidecar::admin::{AdminChange, ConfigureRequest, CreateStreamRequest};
 use palisade_sidecar::types::Policy;
 use palisade_sidecar::{NodeAgent, NodeConfig};
 use palisade_test_host::sweep::Sweep;
@@ -74,6 +75,30 @@ fn cached_end_of_an_isolated_owner_is_caught_in_every_seed() {
 }
 
 #[test]
+fn shared_answer_is_caught_within_10_seeds() {
+    let simulation = simulation(Mistake::SharesAnswers);
+
+    let first = (0..10).find_map(|seed| simulation.run_seed(seed).violations.into_iter().next());
+
+    assert!(first.expect("a seed fails").to_string().contains("a stale read"));
+}
+
+#[test]
+fn stream_with_one_replica_passes_unless_its_broker_acknowledges_early() {
+    let alone = |mistake| {
+        let stream =
+            CreateStreamRequest { name: "lines".into(), replicas: 1, ..Default::default() };
+        let simulation = simulation(mistake).faults(&[Fault::Kill, Fault::PowerCut]);
+        simulation.stream_with(ConfigureRequest::new(AdminChange::CreateStream(stream)))
+    };
+
+    alone(Mistake::None).run(0..2).unwrap();
+
+    let failure = alone(Mistake::AcknowledgesBeforeSync).shrink_for(Duration::ZERO).run(0..20);
+    assert_eq!(failure.unwrap_err().report.violations[0].check, Check::Safety);
+}
+
+#[test]
 fn broker_without_a_mistake_passes_on_two_partitions() {
     let seeds = Sweep::chosen().seeds(0..6);
     simulation(Mistake::None).partitions(2, PipelinedClient).run(seeds).unwrap();
@@ -81,7 +106,7 @@ fn broker_without_a_mistake_passes_on_two_partitions() {
 
 #[test]
 fn failure_is_shrunk_and_names_the_wrong_answer_and_the_replay() {
-    let simulation = simulation(Mistake::RefusesAfterAnyError);
+    let simulation = simulation(Mistake::RefusesAfterAnyError).shrink_for(Duration::MAX);
     let fail_from = |seed| simulation.run(seed..100).err();
     let failures = std::iter::successors(fail_from(0), |last| fail_from(last.report.seed + 1));
 

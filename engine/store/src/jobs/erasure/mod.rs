@@ -16,9 +16,6 @@ use crate::store::Store;
 /// The time between two rounds. Bytes stay for at most two.
 const ROUND: Duration = Duration::from_secs(30 * 60);
 
-/// The interval at which a shard that is short of space looks for trimmed segments.
-const TICK: Duration = Duration::from_secs(1);
-
 /// The work that one round has left for the next.
 struct Pending {
     lap: Option<Lap>,
@@ -39,13 +36,13 @@ impl Eraser {
     /// Runs rounds until the shard closes.
     pub(super) fn start(store: &Rc<Store>) {
         let shard = Rc::downgrade(store);
-        let runtime = store.env.runtime.clone();
+        let beat = store.beat.clone();
         let next_round = store.env.clock.now().boottime + ROUND;
         let mut eraser =
             Eraser { pending: None, next_round, erased_drops: None, shrunk_drops: None };
         store.env.runtime.spawn(Box::pin(async move {
             loop {
-                runtime.sleep(TICK).await;
+                beat.wait(1).await;
                 let Some(store) = shard.upgrade().filter(|it| !it.env.is_closing()) else { return };
                 eraser.shrink_if_short(&store).await;
                 if store.env.clock.now().boottime >= eraser.next_round {

@@ -12,7 +12,6 @@ use std::ops::Range;
 use std::path::Path;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{Offset, SegmentId};
@@ -27,8 +26,8 @@ use crate::parts::pack::{Pacer, Pack};
 use crate::parts::segment::segment_path;
 use crate::store::Store;
 
-/// The pause between two rounds.
-const ROUND_PAUSE: Duration = Duration::from_secs(5);
+/// The seconds between two rounds.
+const ROUND_BEATS: u32 = 5;
 
 /// The partitions without an open segment file that one round visits.
 const IDLE_PER_ROUND_MAX: usize = 512;
@@ -47,11 +46,11 @@ impl FileAudit {
     /// Audits the shard until it closes.
     pub(crate) fn start(store: &Rc<Store>) {
         let shard = Rc::downgrade(store);
-        let runtime = store.env.runtime.clone();
+        let beat = store.beat.clone();
         store.env.runtime.spawn(Box::pin(async move {
             let mut audit = FileAudit { unvisited: Vec::new(), rounds_without_packs: 0 };
             loop {
-                runtime.sleep(ROUND_PAUSE).await;
+                beat.wait(ROUND_BEATS).await;
                 let Some(store) = shard.upgrade().filter(|it| !it.env.is_closing()) else { return };
                 audit.run_round(&store).await;
             }
