@@ -4,30 +4,24 @@
 //! cargo run --release --example embed
 //! ```
 
-use palisade_engine::{AppendOptions, Engine, Read, RecordBatch};
+use palisade_engine::{AppendOptions, Error, RecordBatch, blocking::Engine};
 
-fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let directory = tempfile::tempdir_in(".")?; // or a path of your own
-    let engine = Engine::open(directory.path())?;
-    let runtime = tokio::runtime::Builder::new_current_thread().build()?;
-    runtime.block_on(async {
-        let orders = engine.open_partition(&"orders/0".parse()?).await?;
+fn main() -> Result<(), Error> {
+    let engine = Engine::open("target/orders")?;
+    let orders = engine.open_partition(&"orders/0".parse()?)?;
 
-        // A batch is the unit of append: its records become durable together.
-        let mut batch = RecordBatch::builder();
-        batch.push(b"first order")?;
-        batch.push(b"second order")?;
+    // A batch is the unit of append: its records become durable together.
+    let mut batch = RecordBatch::builder();
+    batch.push(b"first order")?;
+    batch.push(b"second order")?;
 
-        // By default this resolves once the batch is synced.
-        let appended = orders.append(batch.finish(), AppendOptions::default()).await?;
+    // By default this returns once the batch is synced.
+    let appended = orders.append(batch.finish(), AppendOptions::default())?;
 
-        let answer = orders.read(Read::from(appended.base_offset)).await?;
-        for stored in &answer.batches {
-            for (offset, record) in stored.iter() {
-                println!("{offset}: {}", String::from_utf8_lossy(record));
-            }
-        }
-        engine.close().await?;
-        Ok(())
-    })
+    for record in orders.records(appended.base_offset) {
+        let record = record?;
+        println!("{}: {}", record.offset(), String::from_utf8_lossy(record.value()));
+    }
+    engine.close()?;
+    Ok(())
 }

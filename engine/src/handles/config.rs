@@ -16,7 +16,8 @@ pub const ARENA_BYTES_MIN: usize = 1 << 20;
 
 const ARENA_BYTES_DEFAULT: usize = 64 << 20;
 
-/// With a shard for each core, the arenas take at most this fraction (1/n) of the memory that the process may use.
+/// With a shard for each core, the arenas take at most this fraction (1/n) of the memory that the
+/// process may use.
 const ARENAS_SHARE: u64 = 4;
 
 /// How the engine performs disk and socket I/O.

@@ -7,6 +7,7 @@
 mod backups;
 mod client;
 mod directories;
+mod embedded;
 
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
