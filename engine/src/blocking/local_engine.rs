@@ -68,7 +68,7 @@ impl LocalEngine {
         let thread_loop = ThreadLoop::current_or_new().map_err(|it| OpenError::start(0, it))?;
         // Another thread may have dropped the last handle of this directory's engine.
         ThreadLoop::join_closing();
-        let opening = crate::Engine::open_local(config, ThreadLoop::join_closing);
+        let opening = crate::Engine::open_local(config, ThreadLoop::close);
         let (engine, shard) = thread_loop.run_until(opening)?;
         thread_loop.adopt(shard);
         Ok(LocalEngine { engine: engine.into(), thread: PhantomData })

@@ -99,6 +99,15 @@ impl ThreadLoop {
         self.shards.borrow_mut().push((shard, self.clone()));
     }
 
+    /// Closes an engine whose last handle was dropped. If the thread has ended too far to wake a task,
+    /// the engine is leaked.
+    pub(super) fn close(ask: &dyn Fn()) {
+        if SENTINEL.try_with(|_| ()).is_ok() {
+            ask();
+            ThreadLoop::join_closing();
+        }
+    }
+
     /// Runs this thread's shards that were asked to close, until they have ended.
     pub(super) fn join_closing() {
         let Some(this) = ThreadLoop::current() else { return };

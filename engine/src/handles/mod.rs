@@ -180,9 +180,11 @@ pub(crate) struct EngineShared {
 #[derive(Debug, Default)]
 struct Running {
     threads: Vec<std::thread::JoinHandle<()>>,
-    /// Runs the closing shard of a local engine to its end.
-    join_local: Option<fn()>,
+    close_local: Option<CloseLocal>,
 }
+
+/// Asks a local engine to close, with the given call, and runs its shard to the end.
+pub(crate) type CloseLocal = fn(&dyn Fn());
 
 /// Returns the shard that runs a partition in an engine with `shards` shards. A client can use it
 /// to choose its connection.

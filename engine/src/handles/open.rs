@@ -34,7 +34,7 @@ use super::open_error::OpenError;
 use super::registry::Registry;
 use super::shard_task::EnvironmentType;
 use super::shards::{ShardHandle, ShardIndex};
-use super::{Engine, EngineShared, OpenEngine, Running};
+use super::{CloseLocal, Engine, EngineShared, OpenEngine, Running};
 use crate::partition::{GateState, ReplyPool};
 use crate::replica::environment::ShardEnvironment;
 use crate::shard::{
@@ -160,7 +160,7 @@ impl Engine {
         }));
         match opened {
             Ok((identity, opened)) => {
-                let running = Running { threads, join_local: None };
+                let running = Running { threads, close_local: None };
                 let engine = plan.finish(identity, opened, is_ring, running);
                 futures_executor::block_on(end_last_run(&engine));
                 Ok(engine)
@@ -173,10 +173,10 @@ impl Engine {
     }
 
     /// Opens an engine whose one shard is a task of the current `LocalSet`. That task unlocks the
-    /// directory when it ends. `join` is called when the last handle has asked it to close.
+    /// directory when it ends. The last handle closes it through `close`.
     pub(crate) async fn open_local(
         config: EngineConfig,
-        join: fn(),
+        close: CloseLocal,
     ) -> Result<(Engine, LocalShardTask), OpenError> {
         report_rules(&config);
         let (config, lock) = lock_directory(EngineConfig { shards: 1, ..config })?;
@@ -201,7 +201,7 @@ impl Engine {
         let task = task.expect("the first shard is always started");
         match opened {
             Ok((identity, opened)) => {
-                let running = Running { join_local: Some(join), ..Running::default() };
+                let running = Running { close_local: Some(close), ..Running::default() };
                 let engine = plan.finish(identity, opened, false, running);
                 end_last_run(&engine).await;
                 Ok((engine, LocalShardTask { mailbox, task }))

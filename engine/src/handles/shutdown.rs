@@ -100,12 +100,17 @@ impl Drop for OpenEngine {
         if self.is_detached {
             return;
         }
-        for shard in &self.shards {
-            shard.mailbox.ask_to_close(None);
+        let close = || {
+            for shard in &self.shards {
+                shard.mailbox.ask_to_close(None);
+            }
+            self.end();
+        };
+        let close_local = self.running().close_local;
+        match close_local {
+            Some(close_local) => close_local(&close),
+            None => close(),
         }
-        self.end();
-        let join_local = self.running().join_local;
-        join_local.inspect(|join| join());
     }
 }
 

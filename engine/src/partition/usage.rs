@@ -54,7 +54,10 @@ impl UsageKeeper<'_> {
         }
         log.stored.assume_usage(usage);
         log.status.set_usage(usage);
-        if let Err(error) = change.save().await {
+        // The next write of the row is early enough for ordinary records.
+        if usage.is_state()
+            && let Err(error) = change.save().await
+        {
             tracing::warn!(partition = %log.id, %error, "cannot save what the partition holds");
         }
     }

@@ -18,7 +18,7 @@ use crate::partition::LogContext;
 const ROUND_PAUSE: Duration = Duration::from_millis(100);
 
 /// The rounds in a second. A shard is idle after so many without a loop iteration.
-const ROUNDS_PER_BEAT: u64 = 10;
+const ROUNDS_PER_BEAT: u32 = 10;
 
 /// Rounds between two samples of replica lag: 0.5 s.
 const LAG_EVERY: u64 = 5;
@@ -44,7 +44,7 @@ pub(super) struct Watchdog {
     activity: Rc<Signal>,
     round: u64,
     /// The rounds since the loop's last iteration.
-    quiet_rounds: u64,
+    quiet_rounds: u32,
     /// When replica lag was last sampled, on CLOCK_BOOTTIME.
     lag_sampled_at: Duration,
     /// When retention was last checked, on the same clock.
@@ -75,8 +75,10 @@ impl Watchdog {
 
     /// Runs rounds until the shard closes.
     pub(super) async fn run(mut self) {
+        let mut rounds = 1;
         while let Some(context) = self.context.upgrade().filter(|it| !it.store.env.is_closing()) {
             self.time_no_op(&context).await;
+            context.store.do_duties(rounds);
             self.do_duties(&context);
             let is_idle = self.quiet_rounds >= ROUNDS_PER_BEAT
                 && context.is_standalone()
@@ -89,12 +91,14 @@ impl Watchdog {
                 && let Either::Left(_) =
                     select(pin!(beat.wait(1)), pin!(self.activity.notified())).await
             {
-                self.round = self.round.next_multiple_of(ROUNDS_PER_BEAT);
+                self.round = self.round.next_multiple_of(ROUNDS_PER_BEAT.into());
+                rounds = ROUNDS_PER_BEAT;
             } else {
+                rounds = 1;
                 runtime.rest(ROUND_PAUSE).await;
             }
             let is_quiet = self.counters.turns.get() == turns;
-            self.quiet_rounds = if is_quiet { self.quiet_rounds + 1 } else { 0 };
+            self.quiet_rounds = if is_quiet { self.quiet_rounds.saturating_add(1) } else { 0 };
         }
     }
 
@@ -108,7 +112,6 @@ impl Watchdog {
     }
 
     fn do_duties(&mut self, context: &LogContext) {
-        context.store.do_duties();
         // The inspection comes first, because it lists partitions for the other duties.
         context.inspect_changed();
         let now = context.clock.now().boottime;

@@ -206,9 +206,10 @@ impl Store {
         self.memory.note_reclaimable();
     }
 
-    /// Does the store's part of a round of the shard's watchdog.
-    pub fn do_duties(&self) {
-        self.memory.age_tail();
+    /// Does the store's part of a round of the shard's watchdog, which stands for `rounds` ordinary
+    /// ones if the shard was idle.
+    pub fn do_duties(&self, rounds: u32) {
+        self.memory.age_tail(rounds);
         self.defragment_arena();
         self.env.gate.admit_waiting();
     }

@@ -32,9 +32,7 @@ fn settings_are_given_at_creation_and_changed_one_at_a_time() {
         first.and(second).expect("no fault occurs");
     });
     world.kill(engine);
-    let log = world
-        .run(world.open().open_partition_with(&name("s/0"), small_segments()))
-        .expect("it exists");
+    let log = world.run(world.open().open_partition(&name("s/0"))).expect("it exists");
     assert_eq!(world.run(log.settings()).expect("it is open"), created.with(bytes).with(age));
 }
 

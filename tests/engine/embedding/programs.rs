@@ -163,7 +163,8 @@ fn raised_limit_deletes_nothing_and_an_unopened_log_expires_later() -> Outcome {
         )?;
     }
     world.close(engine);
-    world.run(world.runtime().sleep(Duration::from_secs(200)));
+    // In the first hour after a boot, retention does not trust the clock.
+    world.runtime().run_for(Duration::from_secs(4_000));
 
     let engine = world.open();
     world.run(world.runtime().sleep(Duration::from_secs(30)));

@@ -176,7 +176,7 @@ fn append_that_waits_for_a_packed_roll_survives_a_change_of_the_settings() {
 
     world.run(partition.set(Setting::RetentionBytes(None))).unwrap();
 
-    assert_eq!(partition.watermarks().log_end, Offset(7));
+    assert_eq!(partition.watermarks().log_end, Offset(8), "the change waits for its turn");
     world.run(waiting).unwrap();
 }
 

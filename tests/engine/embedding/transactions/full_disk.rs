@@ -37,6 +37,8 @@ async fn fill(partition: &Partition) -> usize {
 
 /// Leaves about the least reserve free, and uses up the space that the logs have allocated.
 async fn fill_to_reserve(world: &SimulatedWorld, shop: &Shop) -> usize {
+    // A flush that is under way would take the space before the engine has measured it.
+    world.runtime().sleep(Duration::from_secs(2)).await;
     let space = world.storage().space();
     let used_bytes = space.total_bytes - space.available_bytes;
     world.storage().set_capacity_bytes(used_bytes + used_bytes / 32);

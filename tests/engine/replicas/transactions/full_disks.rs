@@ -40,6 +40,12 @@ fn fill_disks(cluster: &Cluster, follower_bytes: u64) {
     });
 }
 
+/// One follower may have filled up long before the others, and needs space to catch up.
+fn check_with_space(cluster: &Cluster) {
+    ALL.iter().for_each(|node| limit_disk(cluster, *node, 1 << 30));
+    cluster.run(check_all(cluster, 0, &["behind"]));
+}
+
 #[test]
 fn abort_uses_the_reserve_of_the_owner_and_of_its_followers() {
     // In the second case, the followers refuse records that the owner has taken.
@@ -49,7 +55,7 @@ fn abort_uses_the_reserve_of_the_owner_and_of_its_followers() {
 
             cluster.run(end(cluster, 0, id(1, 1), Abort));
 
-            cluster.run(check_all(cluster, 0, &["behind"]));
+            check_with_space(cluster);
         });
     }
 }
@@ -63,6 +69,6 @@ fn new_owner_aborts_although_its_followers_are_full() {
         cluster.run(cluster.elect_and_wait(0, set));
         cluster.run(end(cluster, 0, id(1, 1), Abort));
 
-        cluster.run(check_all(cluster, 0, &["behind"]));
+        check_with_space(cluster);
     });
 }

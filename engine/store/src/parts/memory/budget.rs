@@ -293,9 +293,9 @@ impl<L: ShardMember> MemoryBudget<L> {
         self.tail_rounds.set(TAIL_ROUNDS);
     }
 
-    /// Counts down the time since the last tail read. Called once per watchdog round.
-    pub(crate) fn age_tail(&self) {
-        self.tail_rounds.set(self.tail_rounds.get().saturating_sub(1));
+    /// Counts down the time since the last tail read. The unit is the watchdog's round.
+    pub(crate) fn age_tail(&self, rounds: u32) {
+        self.tail_rounds.set(self.tail_rounds.get().saturating_sub(rounds));
     }
 
     pub(crate) fn keep_tail_budget(&self) {
