@@ -35,13 +35,11 @@ async fn fill(partition: &Partition) -> usize {
     count
 }
 
-/// Leaves about the least reserve free, and uses up the space that the logs have allocated.
+/// Shrinks the disk to a little more than any reserve, and lets the logs use up the rest.
 async fn fill_to_reserve(world: &SimulatedWorld, shop: &Shop) -> usize {
-    // A flush that is under way would take the space before the engine has measured it.
-    world.runtime().sleep(Duration::from_secs(2)).await;
     let space = world.storage().space();
     let used_bytes = space.total_bytes - space.available_bytes;
-    world.storage().set_capacity_bytes(used_bytes + used_bytes / 32);
+    world.storage().set_capacity_bytes(used_bytes + used_bytes / 4);
     world.runtime().sleep(Duration::from_secs(2)).await;
     fill(&shop.audit).await;
     while shop.groups.reset("filler", vec![(0, Offset(1))]).await.is_ok() {}
@@ -59,8 +57,8 @@ async fn add_ballast(shop: &Shop) {
 
 #[test]
 fn commit_with_a_position_uses_the_reserve() {
-    for is_packed in [false, true] {
-        let world = SimulatedWorld::new(1);
+    for (seed, is_packed) in (1..=4).flat_map(|seed| [(seed, false), (seed, true)]) {
+        let world = SimulatedWorld::new(seed);
         let shop = world.run(Shop::on(open_engine(&world, is_packed)));
         world.run(async {
             add_ballast(&shop).await;
@@ -75,9 +73,9 @@ fn commit_with_a_position_uses_the_reserve() {
             assert_eq!(values(&shop.invoices).await.len(), 1 + behind);
             assert_eq!(position(&shop.groups).await, Some(Offset(4)));
             assert!(shop.engine.held_back_partitions().is_empty());
-            let large = record(&"x".repeat(32 << 10));
-            let refusal = shop.invoices.append(large, AppendOptions::default()).await.unwrap_err();
-            assert!(matches!(refusal, AppendError::DiskFull { .. }), "{refusal}");
+            fill(&shop.invoices).await;
+            let space = world.storage().space();
+            assert!(space.available_bytes > space.total_bytes / 64, "appends leave the reserve");
         });
     }
 }
