@@ -6,7 +6,8 @@
 //! - Cold: 256 MiB after reopening, read through the shard or through memory maps, with and without
 //!   checksum verification. The baseline is a raw ring that reads the same files with `O_DIRECT`,
 //!   at the size and depth of the read-ahead.
-//! - Random: single batches.
+//! - Random: single batches, and the device bytes for a `get` of 1 KiB.
+//! - Idle: how often the threads of an engine wake.
 //! - Hot: single durable appends to a second partition of the same shard, with and without a
 //!   continuous scan.
 //!
@@ -27,7 +28,10 @@ use palisade_benches::figure::{Goal, Relation};
 use palisade_benches::load::{
     AppendWork, Caller, OpenLog, ScanWork, append_alone, append_many, batch_filling, batch_of, scan,
 };
-use palisade_benches::ratio::{Comparison, RatioTable, is_measuring, is_tracking, rounds, scaled};
+use palisade_benches::machine::{device_bytes_read, wake_ups};
+use palisade_benches::ratio::{
+    Comparison, RatioTable, is_measuring, is_tracking, rounds, scaled, scaled_time,
+};
 use palisade_benches::raw_ring::{RawFile, RawOperation, RawRing, RawWork};
 use palisade_benches::scratch::{Scratch, files_below};
 use palisade_benches::stopwatch::Stopwatch;
@@ -324,6 +328,56 @@ fn compare_hot(table: &mut RatioTable, log: &OpenLog, whole: ScanWork) {
     table.alone(Comparison { work, unit: "GB/s", goal: None, ..comparison }, || engine().1);
 }
 
+/// Looks up records of 1 KiB in a reopened log that `writers` concurrent writers have filled.
+#[expect(clippy::cast_precision_loss, reason = "the figure is only displayed")]
+fn measure_lookups(table: &mut RatioTable, scratch: &Scratch, writers: usize) {
+    let open = || OpenLog::open(&scratch.join(&format!("get-{writers}")), Default::default());
+    let work = AppendWork { count: scaled(20_000), window: writers };
+    let filled = open();
+    filled.run(Caller::OtherThread, move |log| append_many(log, batch_of(1, 1024), work));
+    filled.close();
+    let log = open();
+    let comparison = Comparison {
+        work: format!("device bytes for a get of 1 KiB, written with {writers} in flight"),
+        unit: "KiB",
+        beside: "",
+        relation: Relation::Ratio,
+        goal: Some(Goal::AtMost(16.0)),
+    };
+    let lookups = scaled(RANDOM_READS);
+    table.alone(comparison, || {
+        let before = device_bytes_read();
+        for _ in 0..lookups {
+            let offset = Offset(fastrand::u64(..work.count));
+            block_on(log.partition.get(offset)).expect("a read").expect("a record");
+        }
+        (device_bytes_read() - before) as f64 / 1024.0 / lookups as f64
+    });
+    log.close();
+}
+
+/// Must run while the process has no other engine.
+#[expect(clippy::cast_precision_loss, reason = "the figure is only displayed")]
+#[expect(clippy::disallowed_methods, reason = "the figure is about real time")]
+fn measure_idle(table: &mut RatioTable, scratch: &Scratch) {
+    let log = OpenLog::open(&scratch.join("idle"), PartitionSettings::default());
+    fill(&log, 1);
+    let comparison = Comparison {
+        work: "wake-ups of an idle engine with one shard".into(),
+        unit: "1/s",
+        beside: "",
+        relation: Relation::Ratio,
+        goal: Some(Goal::AtMost(2.0)),
+    };
+    let time = scaled_time(Duration::from_secs(5));
+    table.alone(comparison, || {
+        let before = wake_ups();
+        std::thread::sleep(time);
+        wake_ups().saturating_sub(before) as f64 / time.as_secs_f64()
+    });
+    log.close();
+}
+
 fn track(criterion: &mut Criterion, hot: &OpenLog, cold: &OpenLog, whole: ScanWork) {
     let tail = tail_of(hot);
     let mut group = criterion.benchmark_group("read");
@@ -349,6 +403,12 @@ fn track(criterion: &mut Criterion, hot: &OpenLog, cold: &OpenLog, whole: ScanWo
 fn main() {
     let scratch = Scratch::new(env!("CARGO_TARGET_TMPDIR"));
     let settings = PartitionSettings::default();
+    let mut table = is_measuring().then(|| RatioTable::new("read", env!("CARGO_TARGET_TMPDIR")));
+    if let Some(table) = &mut table {
+        measure_idle(table, &scratch);
+        measure_lookups(table, &scratch, 1);
+        measure_lookups(table, &scratch, 64);
+    }
     let hot = OpenLog::open(&scratch.join("hot"), settings);
     fill(&hot, TAIL_BATCHES);
     // A shard caches more of a partition's tail once the partition has a tail reader.
@@ -366,8 +426,7 @@ fn main() {
     let end = cold.partition.watermarks().committed;
     let whole = ScanWork { from, end, bytes_max: READ_BYTES };
 
-    if is_measuring() {
-        let mut table = RatioTable::new("read", env!("CARGO_TARGET_TMPDIR"));
+    if let Some(mut table) = table {
         compare_tail(&mut table, &hot);
         let mut raw = RawSegments::of(&scratch.join("cold"), cold_batches() * GROUP_BYTES as u64);
         compare_cold(&mut table, &cold, &mut raw, whole);

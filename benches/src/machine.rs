@@ -109,6 +109,25 @@ pub fn device_bytes_read() -> u64 {
     line.and_then(|count| count.parse().ok()).expect("a read_bytes line")
 }
 
+/// Returns how often the other threads of this process have gone to sleep, and so have been woken.
+///
+/// # Panics
+///
+/// If `/proc` is not mounted.
+#[must_use]
+pub fn wake_ups() -> u64 {
+    let count_of = |thread: &Path| {
+        // A thread may have ended since it was listed.
+        let status = fs::read_to_string(thread.join("status")).ok()?;
+        let count = status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"));
+        count?.trim().parse::<u64>().ok()
+    };
+    let own = fs::canonicalize("/proc/thread-self").expect("/proc of a Linux kernel");
+    let threads = fs::read_dir(own.parent().expect("a thread is in `task`")).expect("the threads");
+    let others = threads.flatten().map(|thread| thread.path()).filter(|thread| *thread != own);
+    others.filter_map(|thread| count_of(&thread)).sum()
+}
+
 /// Returns the resident memory of this process. Source: `proc_pid_status(5)`.
 ///
 /// # Panics

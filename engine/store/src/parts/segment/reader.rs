@@ -28,6 +28,9 @@ pub const READ_BYTES_MIN: usize = 64 << 10;
 /// The maximum size of a disk read, unless a single group is larger.
 pub const READ_BYTES_MAX: usize = 1 << 20;
 
+/// The largest read that counts as a lookup.
+const LOOKUP_BYTES_MAX: usize = 16 << 10;
+
 /// The group at which a read starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SegmentCursor {
@@ -98,6 +101,13 @@ pub struct SegmentRead {
     pub payloads: PayloadCheck,
     /// The memory in which batches are returned.
     pub sharing: Sharing,
+}
+
+impl SegmentRead {
+    /// Returns whether the read wants so little that it should not load its whole group.
+    pub(crate) fn is_lookup(&self) -> bool {
+        self.bytes_max <= LOOKUP_BYTES_MAX && !self.markers
+    }
 }
 
 /// The result of a segment read.
