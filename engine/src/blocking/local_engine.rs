@@ -14,7 +14,8 @@ use crate::handles::{CloseError, CloseReport, EngineConfig, OpenError};
 ///
 /// The engine makes progress only while that thread waits in a call of this module. That includes
 /// retention and the sync of `Accepted` appends, and a close finishes both. A call from any other
-/// thread fails with `OtherThread`.
+/// thread fails with `OtherThread`. Wait for a call on the thread that has made it, and drop the last
+/// handle there too: the directory stays locked if that thread ends first.
 ///
 /// The engine uses blocking I/O, and helper threads for its large writes and its reads.
 ///

@@ -19,15 +19,16 @@ use crate::transactions::TransactionError;
 /// ```
 /// use palisade_engine::{AppendOptions, Error, ErrorKind, Offset, RecordBatch, blocking};
 ///
-/// fn replace_last(log: &blocking::Partition, value: &[u8]) -> Result<(), Error> {
-///     let expected_offset = log.last()?.map(|record| record.offset() + 1);
-///     log.append(RecordBatch::single(value)?, AppendOptions { expected_offset, ..Default::default() })?;
+/// fn repeat_last(log: &blocking::Partition) -> Result<(), Error> {
+///     if let Some(last) = log.last()? {
+///         log.append(RecordBatch::single(last.value())?, AppendOptions::default())?;
+///     }
 ///     Ok(())
 /// }
 ///
 /// # let directory = tempfile::tempdir_in(".").unwrap();
 /// let log = blocking::Engine::open(directory.path())?.open_partition(&"orders/0".parse()?)?;
-/// replace_last(&log, b"tea")?;
+/// repeat_last(&log)?;
 ///
 /// let error = Error::from(log.trim(Offset(7)).unwrap_err());
 /// assert_eq!(error.kind(), ErrorKind::OutOfRange);

@@ -168,9 +168,11 @@ impl Engine {
             engine.upgrade().is_some_and(|engine| engine.catalog_mut(|it| it.remove(&id)))
         });
         let (reply, answer) = oneshot::channel();
-        if self.partition(&id).is_some_and(|log| crate::transactions::depend_on(self, &log)) {
+        let log = self.partition(&id);
+        if log.as_ref().is_some_and(|log| crate::transactions::depend_on(self, log)) {
             drop(reply.send(Err(ChangeError::HoldsState)));
         } else {
+            log.inspect(|log| log.record.status.note_end_asked());
             self.shared.shard_of(&id).send(Request::Delete { id, forget, reply });
         }
         async { answer.await.unwrap_or(Err(ChangeError::Closed)) }
@@ -188,7 +190,9 @@ impl Engine {
         &self,
         record: Arc<PartitionRecord>,
     ) -> Result<Partition, CreateError> {
-        if !record.status.is_closed() && record.status.stopped().is_none() {
+        let status = &record.status;
+        // After a close or deletion that nobody has awaited, the shard answers in order.
+        if !status.is_end_asked() && !status.is_closed() && status.stopped().is_none() {
             return Ok(self.handle(record));
         }
         let (done, answer) = self

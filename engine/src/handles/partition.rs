@@ -50,7 +50,8 @@ pub(super) const MAILBOX_RETRY_AFTER: Duration = Duration::from_millis(1);
 ///
 /// The calls on a partition take effect in the order in which they are made, and wait at a limit.
 /// A call that changes the partition is submitted at once, and dropping its future does not cancel
-/// it. A read is submitted when its future is first polled.
+/// it. A read is submitted when its future is first polled, and sees the records that are committed
+/// by then.
 ///
 /// | task | methods |
 /// |---|---|
@@ -553,6 +554,8 @@ impl Partition {
     }
 
     async fn verified(&self, pending: &mut PendingRead) -> Result<ReadAnswer, ReadError> {
+        // A reader may have moved to this thread with a read in flight.
+        self.check_thread()?;
         let read = pending.read;
         // Payload checksums are verified on the caller's thread. On the shard they would delay
         // appends.
@@ -996,6 +999,7 @@ impl Partition {
     /// [`ChangeError::Stopped`] means that the device failed. The partition is closed, and its next
     /// open runs a recovery scan.
     pub fn close_partition(&self) -> impl Future<Output = Result<Offset, ChangeError>> + use<> {
+        self.record.status.note_end_asked();
         self.change(Change::Close)
     }
 
@@ -1008,6 +1012,17 @@ impl Partition {
 
     pub(crate) fn engine(&self) -> Engine {
         Engine { shared: self.engine.clone() }
+    }
+
+    /// Ends a transaction for the engine's own coordinator. Retention does not take that for a use
+    /// of the partition by the program.
+    pub(crate) async fn end_own_transaction(
+        &self,
+        id: TransactionId,
+        decision: Decision,
+    ) -> Result<Appended, AppendError> {
+        self.record.status.note_own_end();
+        self.end_transaction(id, decision).await
     }
 
     /// Returns what the partition's row says that it holds.

@@ -89,6 +89,7 @@ async fn ask<T>(
     partition: &Partition,
     query: impl FnOnce(oneshot::Sender<Result<T, AppendError>>) -> Query,
 ) -> Result<T, AppendError> {
+    partition.check_thread().or(Err(AppendError::OtherThread))?;
     let (reply, answer) = oneshot::channel();
     let request = Request::Query { slot: partition.slot, query: query(reply) };
     partition.shard.send(request);

@@ -239,7 +239,7 @@ impl KeyedState {
     }
 
     /// Finishes the calls so far, and closes the state for all its handles. Dropping the last handle
-    /// does the same in the background.
+    /// does the same in the background. A write that waits for a transaction fails with `Closed`.
     pub async fn close(&self) {
         self.table.task().close().await;
     }

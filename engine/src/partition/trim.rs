@@ -208,7 +208,7 @@ impl PartitionLog {
 
     /// Returns whether the program has opened this standalone partition, or has appended to it.
     fn is_in_use(&self) -> bool {
-        self.status.is_opened() || self.status.owned().is_some()
+        self.status.is_opened() || (self.status.owned().is_some() && !self.status.has_own_ends())
     }
 
     /// Applies retention before a standalone engine closes. A short run has had no periodic check.

@@ -238,7 +238,8 @@ impl Coordinator {
     /// Aborts the session's transaction in the background, as soon as the disk has space for that.
     pub(super) fn abandon(&self, name: String, session: Session) {
         // A coordinator that has closed aborts the transaction when it is opened again.
-        drop(self.finisher.send(Command::Abandon { coordinator: self.clone(), name, session }));
+        let coordinator = Box::new(self.clone());
+        drop(self.finisher.send(Command::Abandon { coordinator, name, session }));
     }
 
     pub async fn describe(&self, name: String) -> Result<Option<TransactionStatus>, StateError> {

@@ -42,7 +42,7 @@ pub(super) enum Command {
     /// Deliver the decision of a transaction once it is committed, and report the next attempt.
     Finish { name: String, id: TransactionId, reply: oneshot::Sender<Finished> },
     /// Abort a transaction that its producer has dropped, which may have been the last handle.
-    Abandon { coordinator: Coordinator, name: String, session: Session },
+    Abandon { coordinator: Box<Coordinator>, name: String, session: Session },
 }
 
 /// The progress of one decided transaction.
@@ -143,7 +143,7 @@ impl Finisher {
                         work.extend(ending.delivered.take().map(|it| self.attempt(name, id, it)));
                     }
                     Some(Command::Abandon { coordinator, name, session }) => {
-                        work.push(Box::pin(abandon(coordinator, name, session)));
+                        work.push(Box::pin(abandon(*coordinator, name, session)));
                     }
                     None => return,
                 },

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
@@ -28,6 +29,10 @@ const OWN_STREAM: &str = "__transactions";
 #[derive(Default)]
 struct OwnCoordinators(tokio::sync::Mutex<BTreeMap<PartitionId, Coordinator>>);
 
+/// Set while the engine opens, when no producer can have an append in flight.
+#[derive(Default)]
+struct IsOpening(AtomicBool);
+
 /// Returns whether this is the log of the engine's new transactions.
 pub(crate) fn is_own_log(name: &PartitionName, usage: Usage) -> bool {
     usage == Usage::State(Purpose::Transactions) && name.stream.as_str() == OWN_STREAM
@@ -43,12 +48,15 @@ pub(crate) fn depend_on(engine: &Engine, log: &Partition) -> bool {
 /// Aborts the transactions that the last run has left open, and completes those that it has
 /// decided. A log that cannot be loaded leaves the other partitions in service.
 pub(crate) async fn end_last_run(engine: &Engine) {
+    let is_opening = engine.component::<IsOpening>();
+    is_opening.0.store(true, Ordering::Release);
     for log in engine.partitions_for(Purpose::Transactions) {
         if let Err(error) = coordinator_of(engine, log.name()).await {
             tracing::error!(partition = %log.name(), %error,
                 "cannot load the transactions of the last run; they may hold readers back");
         }
     }
+    is_opening.0.store(false, Ordering::Release);
 }
 
 /// Returns the coordinator for new transactions.
@@ -138,7 +146,12 @@ impl LocalParticipants {
             log = self.0.reopen_partition(participant.id).await?;
         }
         if !participant.holds_positions {
-            log.end_transaction(id, decision).await?;
+            // The coordinator notes an end late, so the last run may have delivered this one.
+            let needs_no_end = self.0.component::<IsOpening>().0.load(Ordering::Acquire)
+                && log.open_transactions().await?.iter().all(|open| open.id != id);
+            if !needs_no_end {
+                log.end_own_transaction(id, decision).await?;
+            }
         } else if log.usage() == Usage::State(Purpose::Keyed) {
             KeyedState::open(log).await?.end_transaction(id, decision).await?;
         } else {

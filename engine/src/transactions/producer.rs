@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::try_join_all;
-use palisade_engine_format::id::{Offset, PartitionId};
+use palisade_engine_format::id::{Epoch, Offset, PartitionId};
 use palisade_engine_format::transaction::{Decision, TransactionId};
 use palisade_engine_format::{Producer, RecordBatch};
 use palisade_engine_protocol::{AppendOptions, Sequences};
@@ -51,6 +51,8 @@ pub struct Transaction<'a> {
 #[derive(Debug)]
 struct Writer {
     appender: Appender,
+    /// The epoch to which the appender is bound.
+    epoch: Option<Epoch>,
     sequence: u64,
 }
 
@@ -82,6 +84,7 @@ impl TransactionalProducer {
     ///
     /// [`TransactionError::Fenced`] if a successor has taken over, or an error of a commit. The call
     /// may be repeated.
+    #[expect(clippy::missing_panics_doc, reason = "the panic guards an invariant of this type")]
     pub async fn outcome(&mut self) -> Result<Decision, TransactionError> {
         if self.has_begun {
             let (decided, _) = self.decide(Decision::Abort).await?;
@@ -351,8 +354,8 @@ impl Transaction<'_> {
         let id = self.join(new.iter().map(participant).collect()).await?;
         for (partition, ticket) in new.into_iter().zip(tickets) {
             let handle = ticket.for_transaction(id.number).with_sequences(Sequences::CountRecords);
-            self.writers
-                .insert(partition.id(), Writer { appender: handle.appender(), sequence: 0 });
+            let writer = Writer { appender: handle.appender(), epoch: handle.fence(), sequence: 0 };
+            self.writers.insert(partition.id(), writer);
         }
         Ok(())
     }
@@ -372,6 +375,10 @@ impl Transaction<'_> {
         };
         let Session { producer: id, epoch } = self.producer.session;
         let writer = self.writers.get_mut(&partition.id()).expect("it was just added");
+        // The partition may have joined through another handle. A sync checks this one's fence.
+        if partition.fence().is_some_and(|bound| Some(bound) != writer.epoch) {
+            partition.sync().await?;
+        }
         let producer = Producer { id, epoch: epoch.into(), sequence: writer.sequence };
         writer.sequence = (writer.sequence + u64::from(batch.records())) % SEQUENCE_END;
         let options = AppendOptions { producer, expected_offset, ..AppendOptions::default() };

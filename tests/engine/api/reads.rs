@@ -130,7 +130,7 @@ fn two_scans_and_random_reads_between_them_do_not_disturb_each_other() {
         let from = random.u64(0..end);
         let answer = wait(log.read(Read { bytes_max: 1, ..Read::from(Offset(from)) })).unwrap();
         let first = from / RECORDS_A_BATCH * RECORDS_A_BATCH;
-        assert_records(&answer.batches, first..first + RECORDS_A_BATCH);
+        assert_records(&answer.batches, from..first + RECORDS_A_BATCH);
     }
 
     assert_eq!(at[1], Offset(end));

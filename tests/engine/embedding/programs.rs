@@ -7,8 +7,8 @@ use palisade_engine::blocking::{self, LocalEngine, WaitExt};
 use palisade_engine::error::{AppendError, ChangeError, OpenError, ReadError};
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::{
-    AppendOptions, Bytes, Durability, Engine, EngineConfig, Offset, Partition, PartitionSettings,
-    Read, RecordBatch, RetentionLimits, Subscription,
+    AppendOptions, Bytes, Durability, Engine, EngineConfig, ErrorKind, Offset, Partition,
+    PartitionSettings, Read, RecordBatch, RetentionLimits, Subscription,
 };
 use palisade_tests::world::name;
 use palisade_tests::{RealWorld, SimulatedWorld, World, batch};
@@ -122,6 +122,26 @@ fn reads_start_at_the_requested_record() -> Outcome {
 }
 
 #[test]
+fn lookups_on_disk_find_records_of_any_size_inside_large_groups() -> Outcome {
+    let world = SimulatedWorld::new(1);
+    let open = || world.open_as(|config| config.settings = PartitionSettings::default());
+    let mut random = fastrand::Rng::with_seed(1);
+    let value = |at: u64| format!("{at}{}", " ".repeat(random.usize(..4) * random.usize(..3_000)));
+    let written = Vec::from_iter((0..2_000).map(value));
+    let engine = open()?;
+    let log = world.partition(&engine);
+    world.run(try_join_all(written.iter().map(|it| log.append(text(it), Default::default()))))?;
+    world.close(engine);
+    let log = world.partition(&open()?);
+
+    for at in (0..2_000).map(|step| step * 7 % 2_000) {
+        let record = world.run(log.get(Offset(at as u64)))?;
+        assert_eq!(record.unwrap().value(), &written[at]);
+    }
+    Ok(())
+}
+
+#[test]
 fn every_call_of_a_bound_handle_ends_with_its_epoch() -> Outcome {
     let world = SimulatedWorld::new(1);
     let log = world.partition(&world.open());
@@ -174,6 +194,73 @@ fn raised_limit_deletes_nothing_and_an_unopened_log_expires_later() -> Outcome {
     assert_eq!(world.run(values(&raised))?, ["tea"]);
     assert_eq!(engine.find(&name("unopened/0")).unwrap().watermarks().log_start, Offset(1));
     Ok(())
+}
+
+#[test]
+fn open_follows_a_close_or_deletion_that_nobody_awaits() -> Outcome {
+    let world = RealWorld::new(TARGET);
+    let engine = world.open();
+    let open_and_append = async || {
+        let log = engine.open_partition(&name("log/0")).await?;
+        let offset = log.append(text("tea"), Default::default()).await?.base_offset;
+        Ok::<_, palisade_engine::Error>((log, offset))
+    };
+    world.run(async {
+        drop(open_and_append().await?.0.close_partition());
+        let (log, offset) = open_and_append().await?;
+        assert_eq!(offset, Offset(1));
+
+        drop(engine.delete_partition(log.id()));
+        assert_eq!(open_and_append().await?.1, Offset(0));
+        Ok(())
+    })
+}
+
+#[test]
+fn recovery_of_transactions_adds_no_second_end_and_starts_no_retention() -> Outcome {
+    for is_committed in [false, true] {
+        let world = SimulatedWorld::new(1);
+        let engine = world.open_as(|config| config.settings = kept_for(100))?;
+        world.run(async {
+            let log = engine.open_partition(&name("log/0")).await?;
+            log.append(text("tea"), Default::default()).await?;
+            let mut producer = engine.producer("p").await?;
+            let mut transaction = producer.begin();
+            transaction.append(&log, text("pie")).await?;
+            if is_committed {
+                transaction.commit().await?;
+            }
+            engine.close().await?;
+            Outcome::Ok(())
+        })?;
+        drop(engine);
+        world.runtime().run_for(Duration::from_secs(4_000));
+
+        (0..3).for_each(|_| world.close(world.open()));
+
+        let marks = world.open().find(&name("log/0")).unwrap().watermarks();
+        assert_eq!((marks.log_start, marks.log_end), (Offset(0), Offset(3)));
+    }
+    Ok(())
+}
+
+#[test]
+fn transaction_refuses_a_fenced_handle_of_a_partition_that_it_includes() -> Outcome {
+    let world = SimulatedWorld::new(1);
+    let engine = world.open();
+    let log = world.partition(&engine);
+    world.run(async {
+        let stale = log.clone().in_epoch(log.append(text("old"), Default::default()).await?.epoch);
+        log.truncate(Offset(0)).await?;
+        let mut producer = engine.producer("p").await?;
+        let mut transaction = producer.begin();
+        transaction.include([&log]).await?;
+
+        let refused = transaction.append(&stale, text("late")).await.unwrap_err();
+
+        assert_eq!(palisade_engine::Error::from(refused).kind(), ErrorKind::Fenced);
+        Ok(())
+    })
 }
 
 #[test]

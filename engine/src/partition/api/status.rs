@@ -52,6 +52,10 @@ pub(crate) struct SharedStatus {
     usage: AtomicU8,
     /// Whether the program has opened the partition, and so has had the chance to state its limits.
     is_opened: AtomicBool,
+    /// Whether the engine's own coordinator has appended to the partition.
+    has_own_ends: AtomicBool,
+    /// Whether a caller has submitted a close or a deletion.
+    is_end_asked: AtomicBool,
     promised: AtomicU64,
     owned: AtomicU64,
     /// The owned epoch, once it is ready for appends.
@@ -111,6 +115,22 @@ impl SharedStatus {
     pub(crate) fn usage(&self) -> Usage {
         let byte = self.usage.load(Ordering::Acquire).checked_sub(1);
         byte.and_then(Usage::from_byte).unwrap_or(Usage::Unknown)
+    }
+
+    pub(crate) fn note_own_end(&self) {
+        self.has_own_ends.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn has_own_ends(&self) -> bool {
+        self.has_own_ends.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn note_end_asked(&self) {
+        self.is_end_asked.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn is_end_asked(&self) -> bool {
+        self.is_end_asked.load(Ordering::Acquire)
     }
 
     pub(crate) fn set_opened(&self) {
