@@ -159,12 +159,16 @@ impl Appender {
     ///
     /// # Errors
     ///
-    /// Returns the error of the first batch that has failed.
+    /// Returns the error of the first batch that has failed. After [`AppendError::OtherThread`], the
+    /// batches are still in flight.
     pub async fn flush(&mut self) -> Result<(), AppendError> {
         self.wait_for_at_most(0).await
     }
 
     async fn wait_for_at_most(&mut self, in_flight_bytes: u64) -> Result<(), AppendError> {
+        if self.submitted_bytes - self.released_bytes > in_flight_bytes {
+            self.partition.check_thread().or(Err(AppendError::OtherThread))?;
+        }
         poll_fn(|context| {
             if self.submitted_bytes - self.released_bytes > in_flight_bytes {
                 self.window.register(context.waker());

@@ -135,6 +135,28 @@ fn calls_from_outside_the_loop_are_served_when_the_thread_waits() {
 }
 
 #[test]
+fn appender_and_reader_that_move_to_another_thread_fail_at_once() {
+    let directory = scratch();
+    let (_engine, orders) = open(directory.path());
+    for _ in 0..20 {
+        append(&orders, &[0; 300_000]);
+    }
+    let mut records = orders.records(Offset(0));
+    records.next().unwrap().unwrap();
+    let mut appender = orders.appender();
+    appender.send(batch(&["tea"]), AppendOptions::default()).unwrap();
+
+    let calls = || {
+        assert!(matches!(appender.flush(), Err(AppendError::OtherThread)));
+        assert!(matches!(records.find_map(Result::err), Some(ReadError::OtherThread)));
+    };
+    std::thread::scope(|scope| scope.spawn(calls).join().unwrap());
+
+    appender.flush().unwrap();
+    assert_eq!(orders.last().unwrap().unwrap().value(), "tea");
+}
+
+#[test]
 fn calls_from_another_thread_fail_at_once() {
     let directory = scratch();
     let (engine, orders) = open(directory.path());

@@ -53,7 +53,8 @@ pub(super) enum Tasks {
 impl PalisadeLog {
     pub(super) fn open(directory: &Path, work: &Work) -> Result<PalisadeLog> {
         palisade_engine::io::raise_open_files();
-        PalisadeLog::on(Engine::builder(directory).pin_shards(true).open()?, work)
+        let shards = palisade_engine::EngineConfig::new(directory).shard_per_core();
+        PalisadeLog::on(Engine::builder(directory).shards(shards).pin_shards(true).open()?, work)
     }
 
     fn on(engine: Engine, work: &Work) -> Result<PalisadeLog> {
