@@ -490,7 +490,7 @@ impl Engine {
             append_time_max: AppendTerms::NOW,
             bound_epoch: Epoch::NONE,
             transaction: None,
-            is_state_task: false,
+            may_change_state: false,
             isolation: Isolation::default(),
         }
     }

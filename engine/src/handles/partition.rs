@@ -76,8 +76,8 @@ pub struct Partition {
     pub(super) bound_epoch: Epoch,
     pub(super) transaction: Option<TransactionTerms>,
     pub(super) isolation: Isolation,
-    /// Whether this is the handle of the task that keeps the partition's state.
-    pub(super) is_state_task: bool,
+    /// Whether this handle belongs to the task that keeps the partition's state, or to a restore.
+    pub(super) may_change_state: bool,
 }
 
 impl Partition {
@@ -410,7 +410,7 @@ impl Partition {
             slot: self.slot,
             batch,
             terms,
-            reply: reply.sent_by_state(self.is_state_task),
+            reply: reply.sent_by_state(self.may_change_state),
         }
     }
 
@@ -1007,7 +1007,7 @@ impl Partition {
     /// and does not keep the engine open. The task has a fence of its own.
     pub(crate) fn for_state_task(&self) -> Partition {
         let engine = self.engine.detached();
-        Partition { engine, bound_epoch: Epoch::NONE, is_state_task: true, ..self.clone() }
+        Partition { engine, bound_epoch: Epoch::NONE, may_change_state: true, ..self.clone() }
     }
 
     pub(crate) fn engine(&self) -> Engine {
@@ -1099,7 +1099,7 @@ impl Partition {
     }
 
     fn caller(&self) -> Caller {
-        Caller { epoch: self.bound_epoch, is_state: self.is_state_task }
+        Caller { epoch: self.bound_epoch, is_state: self.may_change_state }
     }
 
     fn change(&self, change: Change) -> impl Future<Output = Result<Offset, ChangeError>> + use<> {

@@ -69,7 +69,8 @@ impl Restoring {
     }
 
     /// Hides the stream, and returns a partition for each index. Those that an earlier attempt has
-    /// not created get these settings.
+    /// not created get these settings. The handles may write to a log that already holds a part of
+    /// its state.
     pub async fn begin(
         &self,
         mark: &str,
@@ -89,7 +90,7 @@ impl Restoring {
                 self.engine.create_partition(PartitionSpec { id, name, settings })
             });
             for created in join_all(creations).await {
-                partitions.push(created?);
+                partitions.push(Partition { may_change_state: true, ..created? });
             }
         }
         Ok(partitions)
