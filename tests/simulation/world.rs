@@ -10,7 +10,9 @@ use std::rc::Rc;
 use bytes::Bytes;
 use futures_util::future::{Either, select};
 use palisade_engine::error::{OpenError, ReadError};
-use palisade_engine::{Engine, EngineConfig, Offset, Partition, PartitionId, PartitionName, Read};
+use palisade_engine::{
+    Engine, EngineConfig, Offset, Partition, PartitionId, PartitionName, Read, StoredBatch,
+};
 use palisade_engine_io::simulated::{PowerLoss, SimulatedMachine, SimulatedRuntime};
 use palisade_tests::simulated::open_simulated;
 pub(crate) use palisade_tests::simulated::seed_range;
@@ -295,7 +297,7 @@ pub(crate) async fn read_all(partition: &Partition) -> Result<Found, ReadError> 
     let mut from = log_start;
     loop {
         let answer = partition.read(Read { bytes_max: READ_BYTES, ..Read::from(from) }).await?;
-        for batch in &answer.batches {
+        for batch in answer.batches.iter().map(StoredBatch::whole) {
             found.batches.push(FoundBatch {
                 base_offset: batch.base_offset().0,
                 epoch: batch.epoch().packed(),

@@ -71,6 +71,7 @@ pub(super) fn placed(stored: &StoredBatch) -> PlacedBatch {
 
 /// The name of a stored batch, or `None` if any record differs from what its client sent.
 fn name_of(stored: &StoredBatch) -> Option<BatchName> {
+    let stored = stored.whole();
     let (_, first) = stored.iter().next()?;
     let (seed, _) = first.split_first_chunk::<NAME_BYTES>()?;
     let [client, number] = halves(u64::from_le_bytes(*seed));
