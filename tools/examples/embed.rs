@@ -4,10 +4,11 @@
 //! cargo run --release --example embed
 //! ```
 
-use palisade_engine::{AppendOptions, Error, RecordBatch, blocking::Engine};
+use palisade_engine::{AppendOptions, RecordBatch, blocking::Engine};
 
-fn main() -> Result<(), Error> {
-    let engine = Engine::open("target/orders")?;
+fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let directory = tempfile::tempdir_in(".")?; // or a path of your own
+    let engine = Engine::open(directory.path())?;
     let orders = engine.open_partition(&"orders/0".parse()?)?;
 
     // A batch is the unit of append: its records become durable together.
