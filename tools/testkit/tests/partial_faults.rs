@@ -4,7 +4,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use palisade_engine::{AppendOptions, RecordBatch};
-use palisade_sidecar::types::Policy;
+use palisade_sidecar::admin::{AdminAnswer, AdminChange, ChangeRequest};
+use palisade_sidecar::types::{Policy, VoterChange};
 use palisade_sidecar::{NodeAgent, NodeConfig};
 use palisade_testkit::{Cluster, Error, Fault, Listener, Member, Report, Simulation};
 use tokio::sync::watch;
@@ -67,6 +68,34 @@ fn leader_that_the_nodes_cannot_reach_hands_over() {
     });
 
     assert_eq!(script.run_seed(1).violations, []);
+}
+
+#[test]
+fn voter_in_maintenance_takes_over_only_if_no_other_can() {
+    for is_other_cut_off in [false, true] {
+        let script = simulation(Policy::FailClosed).script(async move |cluster| {
+            let faulty = leader(cluster).await?;
+            let followers =
+                Vec::from_iter((1..=3).map(Member::Voter).filter(|voter| *voter != faulty));
+            let [other, in_maintenance] = followers[..] else { unreachable!("there are three") };
+            let change = VoterChange::Maintain { name: in_maintenance.to_string(), on: true };
+            let request = ChangeRequest::new(AdminChange::Voters(change));
+            let answer = cluster.admin().change(&request, WAIT).await?;
+            assert!(matches!(answer, AdminAnswer::Admitted { .. }), "{answer:?}");
+
+            cluster.inject(Fault::CutFromNodes, faulty).await;
+            if is_other_cut_off {
+                cluster.inject(Fault::CutFromNodes, other).await;
+            }
+            sleep(WAIT / 2).await;
+
+            let expected = if is_other_cut_off { in_maintenance } else { other };
+            assert_eq!(leader(cluster).await?, expected);
+            cluster.wait_until_served(WAIT).await
+        });
+
+        assert_eq!(script.run_seed(1).violations, []);
+    }
 }
 
 #[test]

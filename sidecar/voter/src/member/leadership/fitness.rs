@@ -48,13 +48,16 @@ pub(crate) async fn run(role: &MetadataRole, renewing: impl Fn() -> BTreeSet<Nod
         heard.extend(voter.reporting_nodes());
         probed
             .retain(|it| drops_large_frames || (it.passes_large_frames && it.nodes > heard.len()));
-        probed.retain(|it| {
-            !voter.progress.is_stalled(&it.member.name)
-                && !voter.maintenance().0.contains(&it.member.name)
-        });
+        probed.retain(|follower| !voter.progress.is_stalled(&follower.member.name));
+        // A voter in maintenance is the last choice, but it is better than an outage. It hands the
+        // leadership on when it stops.
+        let (in_maintenance, _) = voter.maintenance();
+        let merit = |follower: &&Probed<'_>| {
+            (follower.nodes, !in_maintenance.contains(&follower.member.name))
+        };
         lost_comparisons = if probed.is_empty() { 0 } else { lost_comparisons + 1 };
         if lost_comparisons >= COMPARISONS
-            && let Some(best) = probed.iter().max_by_key(|it| it.nodes)
+            && let Some(best) = probed.iter().max_by_key(merit)
         {
             tracing::warn!(
                 nodes_here = heard.len(),
