@@ -26,9 +26,10 @@ use futures_util::future::join_all;
 use palisade_benches::executor::block_on;
 use palisade_benches::figure::{Goal, Relation};
 use palisade_benches::load::{
-    AppendWork, Caller, OpenLog, ScanWork, append_alone, append_many, batch_filling, batch_of, scan,
+    AppendWork, Caller, OpenLog, ScanWork, append_across, append_alone, append_many, batch_filling,
+    batch_of, create_partitions, scan, tuned_engine,
 };
-use palisade_benches::machine::{device_bytes_read, wake_ups};
+use palisade_benches::machine::{device_bytes_read, wake_ups_during};
 use palisade_benches::ratio::{
     Comparison, RatioTable, is_measuring, is_tracking, rounds, scaled, scaled_time,
 };
@@ -328,17 +329,26 @@ fn compare_hot(table: &mut RatioTable, log: &OpenLog, whole: ScanWork) {
     table.alone(Comparison { work, unit: "GB/s", goal: None, ..comparison }, || engine().1);
 }
 
-/// Looks up records of 1 KiB in a reopened log that `writers` concurrent writers have filled.
+/// Looks up records of 1 KiB in `partitions` reopened logs, which `writers` concurrent writers have
+/// filled.
 #[expect(clippy::cast_precision_loss, reason = "the figure is only displayed")]
-fn measure_lookups(table: &mut RatioTable, scratch: &Scratch, writers: usize) {
-    let open = || OpenLog::open(&scratch.join(&format!("get-{writers}")), Default::default());
-    let work = AppendWork { count: scaled(20_000), window: writers };
-    let filled = open();
-    filled.run(Caller::OtherThread, move |log| append_many(log, batch_of(1, 1024), work));
-    filled.close();
-    let log = open();
+fn measure_lookups(table: &mut RatioTable, scratch: &Scratch, partitions: u64, writers: usize) {
+    let open = || {
+        let directory = scratch.join(&format!("get-{partitions}-{writers}"));
+        let engine = tuned_engine(directory).open().expect("an engine");
+        let logs = create_partitions(&engine, partitions);
+        (engine, logs)
+    };
+    let records_each = (scaled(20_000) / partitions).max(scaled(200));
+    let work = AppendWork { count: records_each * partitions, window: writers };
+    let (engine, logs) = open();
+    block_on(append_across(logs, batch_of(1, 1024), work));
+    block_on(engine.close()).expect("a clean close");
+    let (engine, logs) = open();
     let comparison = Comparison {
-        work: format!("device bytes for a get of 1 KiB, written with {writers} in flight"),
+        work: format!(
+            "device bytes for a get of 1 KiB, partitions: {partitions}, writers: {writers}"
+        ),
         unit: "KiB",
         beside: "",
         relation: Relation::Ratio,
@@ -348,12 +358,13 @@ fn measure_lookups(table: &mut RatioTable, scratch: &Scratch, writers: usize) {
     table.alone(comparison, || {
         let before = device_bytes_read();
         for _ in 0..lookups {
-            let offset = Offset(fastrand::u64(..work.count));
-            block_on(log.partition.get(offset)).expect("a read").expect("a record");
+            let log = &logs[fastrand::usize(..logs.len())];
+            let offset = Offset(fastrand::u64(..records_each));
+            block_on(log.get(offset)).expect("a read").expect("a record");
         }
         (device_bytes_read() - before) as f64 / 1024.0 / lookups as f64
     });
-    log.close();
+    block_on(engine.close()).expect("a clean close");
 }
 
 /// Must run while the process has no other engine.
@@ -371,9 +382,7 @@ fn measure_idle(table: &mut RatioTable, scratch: &Scratch) {
     };
     let time = scaled_time(Duration::from_secs(5));
     table.alone(comparison, || {
-        let before = wake_ups();
-        std::thread::sleep(time);
-        wake_ups().saturating_sub(before) as f64 / time.as_secs_f64()
+        wake_ups_during(|| std::thread::sleep(time)) as f64 / time.as_secs_f64()
     });
     log.close();
 }
@@ -406,8 +415,9 @@ fn main() {
     let mut table = is_measuring().then(|| RatioTable::new("read", env!("CARGO_TARGET_TMPDIR")));
     if let Some(table) = &mut table {
         measure_idle(table, &scratch);
-        measure_lookups(table, &scratch, 1);
-        measure_lookups(table, &scratch, 64);
+        measure_lookups(table, &scratch, 1, 1);
+        measure_lookups(table, &scratch, 1, 64);
+        measure_lookups(table, &scratch, scaled(1_000), 64);
     }
     let hot = OpenLog::open(&scratch.join("hot"), settings);
     fill(&hot, TAIL_BATCHES);

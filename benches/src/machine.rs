@@ -109,13 +109,21 @@ pub fn device_bytes_read() -> u64 {
     line.and_then(|count| count.parse().ok()).expect("a read_bytes line")
 }
 
-/// Returns how often the other threads of this process have gone to sleep, and so have been woken.
+/// Returns how often the other threads of this process go to sleep, and so have been woken, while
+/// `work` runs. A thread that ends meanwhile does not count.
 ///
 /// # Panics
 ///
 /// If `/proc` is not mounted.
 #[must_use]
-pub fn wake_ups() -> u64 {
+pub fn wake_ups_during(work: impl FnOnce()) -> u64 {
+    let before = sleeps_by_thread();
+    work();
+    let added = |(thread, count)| count - before.get(&thread).unwrap_or(&0);
+    sleeps_by_thread().into_iter().map(added).sum()
+}
+
+fn sleeps_by_thread() -> std::collections::HashMap<std::path::PathBuf, u64> {
     let count_of = |thread: &Path| {
         // A thread may have ended since it was listed.
         let status = fs::read_to_string(thread.join("status")).ok()?;
@@ -125,7 +133,7 @@ pub fn wake_ups() -> u64 {
     let own = fs::canonicalize("/proc/thread-self").expect("/proc of a Linux kernel");
     let threads = fs::read_dir(own.parent().expect("a thread is in `task`")).expect("the threads");
     let others = threads.flatten().map(|thread| thread.path()).filter(|thread| *thread != own);
-    others.filter_map(|thread| count_of(&thread)).sum()
+    others.filter_map(|thread| count_of(&thread).map(|count| (thread, count))).collect()
 }
 
 /// Returns the resident memory of this process. Source: `proc_pid_status(5)`.

@@ -22,7 +22,7 @@ use palisade_engine::id::{
 use palisade_engine::io::clock::WallTime;
 use palisade_engine::{Producer, RecordBatch, StoredBatch};
 use palisade_engine_format::{
-    ActiveSegment, BatchHeader, BatchStamp, Chain, Checkpoint, ClosedSegment, CopyList,
+    ActiveSegment, BatchHeader, BatchStamp, BatchStart, Chain, Checkpoint, ClosedSegment, CopyList,
     DirectoryMode, DurableMark, EpochStart, FRAME_HEADER_BYTES, Footer, FrameEntry, FrameHeader,
     FrameSequence, GROUP_HEADER_BYTES, GroupHeader, Identity, IndexEntry, JournalHeader,
     JournalMark, LedgerEntry, LostEnd, NextSegment, ProducerEntry, QuarantinedRange, SegmentHeader,
@@ -149,7 +149,14 @@ fn footer() -> Footer {
             entry(900, 4096, 1_700_000_000_000_001),
             entry(1200, 69_632, 1_700_000_000_000_500),
         ],
+        batches: Vec::new(),
     }
+}
+
+fn footer_with_batches() -> Footer {
+    let start =
+        |offset, position| BatchStart { offset: Offset(offset), position: Position(position) };
+    Footer { batches: vec![start(900, 4192), start(907, 11_948), start(1200, 69_728)], ..footer() }
 }
 
 fn closed() -> ClosedSegment {
@@ -313,6 +320,7 @@ fn files() -> Vec<(&'static str, Vec<u8>)> {
         ("group.v1.bin", group()),
         ("segment_header.v1.bin", segment_header_block()),
         ("footer.v1.bin", footer().encode()),
+        ("footer.v2.bin", footer_with_batches().encode()),
         ("checkpoint.v4.bin", checkpoint(7).encode()),
         ("ledger.v1.bin", encode_ledger(&[promise()])),
         ("copy_list.v1.bin", encode_copy_list(&copies())),
@@ -363,6 +371,7 @@ fn golden_segment_decodes() {
 
     assert_eq!(SegmentHeader::decode(&golden("segment_header.v1.bin")).unwrap(), segment_header());
     assert_eq!(Footer::decode(&golden("footer.v1.bin")).unwrap(), footer());
+    assert_eq!(Footer::decode(&golden("footer.v2.bin")).unwrap(), footer_with_batches());
 }
 
 #[test]

@@ -1,11 +1,11 @@
-//! The footer of a closed segment file, which holds a sparse index of its groups.
+//! The footer of a closed segment file, which holds a sparse index of its groups and batches.
 //!
 //! The footer is a cache. If it is missing or invalid, it is rebuilt from the groups, and it is
 //! never trusted past the validated end of the segment.
 //!
 //! | at | bytes | field |
 //! |---|---|---|
-//! | 0 | 24 | wrapped header, magic `PFTR`, version 1 |
+//! | 0 | 24 | wrapped header, magic `PFTR`, version 1 or 2 |
 //! | 24 | 8 | segment id |
 //! | 32 | 8 | base offset |
 //! | 40 | 8 | end offset |
@@ -16,20 +16,26 @@
 //! | 80 | 4 | index entries, at most 2^17; they may start after the first group |
 //!
 //! Each index entry has 24 bytes: offset, position of the group, append time of its first batch.
+//!
+//! In version 2, a count of 4 bytes and at most 2^17 batch starts follow. Each has 8 bytes: the
+//! distance of its offset, and that of its position, from the start before it. The first one counts
+//! from the base offset and from position 0.
 
 use super::envelope::{Envelope, WRAPPED_HEADER_BYTES};
 use super::error::{FormatError, Structure};
-use super::fields::FieldVec;
+use super::fields::{FieldReader, FieldVec};
 use super::group::Chain;
 use crate::WallTime;
 use crate::id::{BLOCK_BYTES, Offset, Position, SegmentId};
 
-/// The maximum number of index entries per segment. It bounds the footer to 3 MiB.
+/// The maximum number of index entries per segment, and of batch starts. It bounds the footer to
+/// about 4 MiB.
 pub const INDEX_ENTRIES_MAX: usize = 1 << 17;
 
-const ENVELOPE: Envelope = Envelope::of_payload(Structure::Footer, *b"PFTR", 1);
+const ENVELOPE: Envelope = Envelope::of_payload(Structure::Footer, *b"PFTR", 2);
 
 const ENTRY_BYTES: usize = 24;
+const BATCH_START_BYTES: usize = 8;
 
 /// Where a group of a segment starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,6 +46,15 @@ pub struct IndexEntry {
     pub position: Position,
     /// The append time of its first batch.
     pub time: WallTime,
+}
+
+/// Where a batch of a segment starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BatchStart {
+    /// The batch's base offset.
+    pub offset: Offset,
+    /// The position of its header.
+    pub position: Position,
 }
 
 /// The summary and sparse index of a closed segment.
@@ -62,6 +77,8 @@ pub struct Footer {
     /// A sample of its groups, in order. Leading entries may be missing for groups written before a
     /// restart.
     pub entries: Vec<IndexEntry>,
+    /// A denser sample of its batches, in order. Any of them may be missing.
+    pub batches: Vec<BatchStart>,
 }
 
 impl Footer {
@@ -88,9 +105,27 @@ impl Footer {
             fields.u64(entry.position.0);
             fields.u64(entry.time.0);
         }
-        let mut bytes = ENVELOPE.wrap(&fields.bytes);
+        let distances = self.batch_distances();
+        if !distances.is_empty() {
+            fields.count(distances.len());
+            distances.iter().flatten().for_each(|distance| fields.u32(*distance));
+        }
+        let version = if distances.is_empty() { 1 } else { 2 };
+        let mut bytes = Envelope { version, ..ENVELOPE }.wrap(&fields.bytes);
         bytes.resize(bytes.len().next_multiple_of(BLOCK_BYTES), 0);
         bytes
+    }
+
+    /// The batch starts as they are stored. The list ends early at a distance that does not fit.
+    fn batch_distances(&self) -> Vec<[u32; 2]> {
+        let mut last = BatchStart { offset: self.base_offset, position: Position::ZERO };
+        let distance = |start: &BatchStart| {
+            let records = u32::try_from(start.offset.0 - last.offset.0).ok()?;
+            let bytes = u32::try_from(start.position.0 - last.position.0).ok()?;
+            last = *start;
+            Some([records, bytes])
+        };
+        self.batches.iter().take(INDEX_ENTRIES_MAX).map_while(distance).collect()
     }
 
     /// Decodes the footer at the start of `bytes`.
@@ -99,8 +134,9 @@ impl Footer {
     ///
     /// [`FormatError`]: the footer is invalid. Rebuild it from the segment's groups.
     pub fn decode(bytes: &[u8]) -> Result<Footer, FormatError> {
-        let mut fields = ENVELOPE.unwrap(bytes)?;
-        let footer = Footer {
+        let envelope = ENVELOPE.or_earlier(bytes);
+        let mut fields = envelope.unwrap(bytes)?;
+        let mut footer = Footer {
             segment: SegmentId(fields.u64()?),
             base_offset: Offset(fields.u64()?),
             end_offset: Offset(fields.u64()?),
@@ -115,7 +151,11 @@ impl Footer {
                     time: WallTime(fields.u64()?),
                 })
             })?,
+            batches: Vec::new(),
         };
+        if envelope.version > 1 {
+            footer.batches = footer.decode_batches(&mut fields)?;
+        }
         fields.end()?;
         footer.check_order()?;
         Ok(footer)
@@ -127,7 +167,7 @@ impl Footer {
     ///
     /// [`FormatError`]: the block does not start a footer.
     pub fn padded_bytes(head: &[u8]) -> Result<usize, FormatError> {
-        let bytes = ENVELOPE.wrapped_bytes(head)?;
+        let bytes = ENVELOPE.or_earlier(head).wrapped_bytes(head)?;
         Ok(bytes.next_multiple_of(BLOCK_BYTES))
     }
 
@@ -135,9 +175,26 @@ impl Footer {
     /// footer.
     #[doc(hidden)]
     pub fn segment_of(head: &[u8]) -> Option<SegmentId> {
-        ENVELOPE.wrapped_bytes(head).ok()?;
+        ENVELOPE.or_earlier(head).wrapped_bytes(head).ok()?;
         let id = head.get(WRAPPED_HEADER_BYTES..)?.first_chunk()?;
         Some(SegmentId(u64::from_le_bytes(*id)))
+    }
+
+    fn decode_batches(&self, fields: &mut FieldReader<'_>) -> Result<Vec<BatchStart>, FormatError> {
+        let mut last = BatchStart { offset: self.base_offset, position: Position::ZERO };
+        let batches = fields.list(BATCH_START_BYTES, |fields| {
+            let offset = last.offset.checked_add(fields.u32()?.into());
+            let position = Position(last.position.0.saturating_add(fields.u32()?.into()));
+            let is_inside = last.position < position && position < self.end_position;
+            let offset = offset.filter(|offset| is_inside && *offset <= self.end_offset);
+            let offset = offset.ok_or_else(|| fields.refuse("batch start", position.0))?;
+            last = BatchStart { offset, position };
+            Ok(last)
+        })?;
+        if !(1..=INDEX_ENTRIES_MAX).contains(&batches.len()) {
+            return Err(fields.refuse("batch starts", batches.len() as u64));
+        }
+        Ok(batches)
     }
 
     fn check_order(&self) -> Result<(), FormatError> {

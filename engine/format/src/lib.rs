@@ -80,7 +80,7 @@ pub use copy_list::{CopyList, GENERATION_UNKNOWN, decode_copy_list, encode_copy_
 pub use descriptor::{Descriptor, Member, Policy, REPLICAS_MAX, ReplicaSet};
 pub use encoding::{Encoding, PayloadRecords, RecordLayout};
 pub use error::{FormatError, Structure};
-pub use footer::{Footer, INDEX_ENTRIES_MAX, IndexEntry};
+pub use footer::{BatchStart, Footer, INDEX_ENTRIES_MAX, IndexEntry};
 pub use group::{Chain, DurableMark, GROUP_BYTES_MAX, GROUP_HEADER_BYTES, GroupHeader};
 pub use identity::IDENTITY;
 pub use identity::{DirectoryMode, Identity};

@@ -118,6 +118,26 @@ impl Run {
         self.position..self.position.plus(u64::from(self.bytes))
     }
 
+    /// Returns whether `next` continues this run, in the log and in the file.
+    fn is_followed_by(&self, next: &Run) -> bool {
+        (self.segment, self.next_offset) == (next.segment, next.base_offset)
+            && self.positions().end == next.position
+    }
+
+    /// Adds this run to `runs`. It extends the last one if it follows it, and that one is still
+    /// shorter than `bytes_target`.
+    pub fn push_joined(self, runs: &mut Vec<Run>, bytes_target: usize) {
+        match runs.last_mut() {
+            Some(last) if last.is_followed_by(&self) && (last.bytes as usize) < bytes_target => {
+                last.next_offset = self.next_offset;
+                last.bytes += self.bytes;
+                last.last_time = last.last_time.max(self.last_time);
+                last.has_state |= self.has_state;
+            }
+            _ => runs.push(self),
+        }
+    }
+
     pub fn key(&self) -> RunKey {
         RunKey { segment: self.segment, next_offset: self.next_offset, last_time: self.last_time }
     }

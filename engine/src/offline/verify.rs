@@ -422,6 +422,7 @@ impl PartitionVerifier<'_> {
         entries.sort_by(|one, other| one.name.cmp(&other.name));
         for entry in entries {
             let is_ours = entry.name == palisade_engine_store::CHECKPOINT
+                || entry.name == palisade_engine_store::SAVED_INDEX
                 || is_recycled_name(&entry.name)
                 || segment_id_of_name(&entry.name).is_some_and(|id| known.contains(&id));
             if !is_ours {

@@ -113,6 +113,7 @@ pub use parts::segment::reader::{
     PayloadCheck, READ_BYTES_MAX, READ_BYTES_MIN, SegmentCursor, SegmentEnd, SegmentRead,
     SegmentReadAnswer, SegmentReadError, SegmentReader, Sharing,
 };
+pub use parts::segment::saved_index::SAVED_INDEX;
 pub use parts::segment::scan::{
     CorruptRange, ScanError, ScanRange, ScanReport, Tail, scan_segment,
 };

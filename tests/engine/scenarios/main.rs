@@ -33,6 +33,7 @@ mod kernel_errors;
 mod kills;
 mod large_batches;
 mod leases;
+mod lookups;
 mod many_partitions;
 mod offsets;
 mod open_durability;

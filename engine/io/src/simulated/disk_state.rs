@@ -73,6 +73,7 @@ pub(super) struct DiskState {
     /// How many of the operations were syncs.
     syncs: u64,
     pub(super) written_bytes: u64,
+    pub(super) read_bytes: u64,
     crash_at: Option<u64>,
     /// Whether the crash point was reached. No request completes after that.
     is_frozen: bool,
@@ -100,6 +101,7 @@ impl DiskState {
             operations: 0,
             syncs: 0,
             written_bytes: 0,
+            read_bytes: 0,
             crash_at: None,
             is_frozen: false,
             crash_watchers: Vec::new(),
@@ -191,6 +193,9 @@ impl DiskState {
         self.operations += 1;
         self.syncs += u64::from(request.operation().is_sync());
         self.written_bytes += request.written_range().map_or(0, |(_, it)| it.end - it.start);
+        if let Request::Read { buffer, .. } = &request {
+            self.read_bytes += buffer.len() as u64;
+        }
         self.trace(|number| {
             let operation = request.operation();
             let path = request.path().display();

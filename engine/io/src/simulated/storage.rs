@@ -128,6 +128,12 @@ impl SimulatedStorage {
         self.shared.state.borrow().written_bytes
     }
 
+    /// Returns the total size of the reads from open files among those operations.
+    #[must_use]
+    pub fn read_bytes(&self) -> u64 {
+        self.shared.state.borrow().read_bytes
+    }
+
     /// Freezes the device at the operation with this number, as counted by
     /// [`operations`](Self::operations).
     ///

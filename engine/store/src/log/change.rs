@@ -238,6 +238,9 @@ impl<'a> Change<'a> {
         log.close_files().await;
         drained?;
         if !log.files.is_clean() {
+            if !log.lifecycle.is_deleting() {
+                log.save_index().await;
+            }
             let intent = CheckpointIntent { is_closing: true, ..CheckpointIntent::default() };
             log.checkpoint_change(intent).await?;
         }

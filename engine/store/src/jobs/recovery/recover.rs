@@ -12,7 +12,7 @@ use palisade_engine_format::epoch_history::EpochHistory;
 use palisade_engine_format::id::{Epoch, Offset, PartitionId};
 use palisade_engine_format::producers::Producers;
 use palisade_engine_format::{
-    Chain, Checkpoint, EpochStart, FIRST_GROUP_POSITION, Footer, LostEnd, QuarantinedRange,
+    Chain, Checkpoint, EpochStart, FIRST_GROUP_POSITION, LostEnd, QuarantinedRange,
 };
 use palisade_engine_io::AnyFile;
 use palisade_engine_io::disk::{Disk, DiskError};
@@ -300,17 +300,7 @@ fn gap_after(directory: &Path, segment: &ScannedSegment) -> Option<Gap> {
 /// Writes a recovered segment's footer and frees the space after it. Failure is harmless, because
 /// the footer is only a cache.
 async fn close_file(store: &Store, segment: &ScannedSegment) {
-    let closed = &segment.closed;
-    let footer = Footer {
-        segment: closed.segment,
-        base_offset: closed.base_offset,
-        end_offset: closed.end_offset,
-        end_position: closed.end_position,
-        last_chain: closed.last_chain,
-        first_time: closed.first_time,
-        last_time: closed.last_time,
-        entries: segment.report.index.entries().to_vec(),
-    };
+    let footer = segment.report.index.footer(&segment.closed);
     if !segment.report.corrupt.is_empty() || matches!(segment.report.tail, Tail::CutShort { .. }) {
         // Leave a damaged file untouched.
         return;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::entries::EntryChunk;
-use palisade_engine_format::id::{BLOCK_BYTES, Offset, SegmentId};
+use palisade_engine_format::id::{Offset, SegmentId};
 use palisade_engine_format::runs::BatchRuns;
 use palisade_engine_format::{ClosedSegment, IndexEntry, LogPoint, StoredBatch};
 use palisade_engine_io::arena::SharedExtent;
@@ -27,6 +27,7 @@ use crate::log::state::StoredState;
 use crate::parts::device::gate::ReadPriority;
 use crate::parts::files::resource_wait::DESCRIPTOR_RETRY_AFTER;
 use crate::parts::segment::chunk::ChunkMemory;
+use crate::parts::segment::lookup::Lookup;
 use crate::parts::segment::pin::SegmentPin;
 use crate::parts::segment::reader::SegmentRuns;
 use crate::parts::segment::{
@@ -366,7 +367,14 @@ impl StoredLog {
     ) -> Result<SegmentRuns, ReadError> {
         let gate = &self.store.env.gate;
         read.bytes_max = read.bytes_max.min(gate.window_bytes().unwrap_or(usize::MAX));
-        let first_bytes = self.first_bytes_of(source, &read);
+        if let Some(lookup) = self.look_up(source, |index| Lookup::plan(&index.batches, &read)) {
+            let _permit = gate.acquire(lookup.bytes(), ReadPriority::Demand).await;
+            read.sharing = self.store.memory.sharing(lookup.bytes());
+            if let Some(answer) = source.reader.look_up(&read, &lookup).await.map_err(disk_error)? {
+                return Ok(answer);
+            }
+        }
+        let first_bytes = chunk_bytes_for(&read).max(self.group_bytes_at(source, read.cursor));
         let _permit = gate.acquire(first_bytes, ReadPriority::Demand).await;
         read.sharing = self.store.memory.sharing(first_bytes);
         let mut answer = source.reader.read_in_chunks(read, first_bytes, ChunkMemory::Arena).await;
@@ -392,24 +400,16 @@ impl StoredLog {
         answer.map_err(|error| self.read_failed(error))
     }
 
-    /// The size of the first disk read. The next index entry bounds the group at the read's cursor.
-    /// A lookup reads only as far as its batch would lie if all records had the same size.
-    fn first_bytes_of(&self, source: &SegmentSource, read: &SegmentRead) -> usize {
-        let cursor = read.cursor;
+    /// The bytes from `cursor` to the next index entry, which bound the size of the group there.
+    /// Returns 0 if the index has no such entry.
+    fn group_bytes_at(&self, source: &SegmentSource, cursor: SegmentCursor) -> usize {
         let next = self.look_up(source, |index| {
             let is_before = |entry: &IndexEntry| entry.position <= cursor.position;
-            index.entries().get(index.entries().partition_point(is_before)).copied()
+            let found_index = index.entries().partition_point(is_before);
+            index.entries().get(found_index).map(|entry| entry.position)
         });
-        let Some(next) = next else { return chunk_bytes_for(read) };
-        let span = usize::try_from(next.position.0 - cursor.position.0).unwrap_or(usize::MAX);
-        let span = span.min(INDEX_READ_BYTES);
-        if !read.is_lookup() || !(cursor.offset..next.offset).contains(&read.from) {
-            return chunk_bytes_for(read).max(span);
-        }
-        let [through, records] =
-            [read.from.0 + 1, next.offset.0].map(|end| u128::from(end - cursor.offset.0));
-        let estimate = usize::try_from(span as u128 * through / records).unwrap_or(span);
-        (estimate + read.bytes_max + BLOCK_BYTES).next_multiple_of(BLOCK_BYTES)
+        let bytes = next.map_or(0, |next| next.0 - cursor.position.0);
+        usize::try_from(bytes).unwrap_or(usize::MAX).min(INDEX_READ_BYTES)
     }
 
     /// Opens the segment that contains `offset`, for reading committed records.
@@ -433,6 +433,10 @@ impl StoredLog {
             };
             let (SegmentLocation::Closed { closed: ClosedSegment { segment, .. }, .. }
             | SegmentLocation::Written { segment, .. }) = holder;
+            if self.may_load_saved_index(segment) {
+                self.load_saved_index(segment).await;
+                continue;
+            }
             let is_in_log =
                 || self.state.borrow().segments.durable_parts().any(|it| it.segment == segment);
             match self.open_located(holder, offset, reach).await {

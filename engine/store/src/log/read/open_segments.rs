@@ -31,6 +31,8 @@ pub(crate) struct ReadSegments {
     opening: Cell<Option<SegmentId>>,
     /// Whether an index rebuild is running or has failed.
     is_indexing: Cell<bool>,
+    /// Set once the saved index of the active segment has been loaded, or found useless.
+    pub(crate) saved_index_sought: tokio::sync::OnceCell<()>,
     /// A read-only handle to the active segment of an idle log.
     idle: RefCell<Option<(SegmentId, AnyFile)>>,
     /// The pins handed out. Released ones are pruned when the next pin is taken.
@@ -44,6 +46,7 @@ impl ReadSegments {
             scans: Scans::default(),
             opening: Cell::default(),
             is_indexing: Cell::default(),
+            saved_index_sought: tokio::sync::OnceCell::new(),
             idle: RefCell::default(),
             held: RefCell::default(),
         }

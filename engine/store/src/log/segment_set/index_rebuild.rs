@@ -1,26 +1,23 @@
-//! Rebuilds the index of the part of the active segment that an earlier incarnation wrote. That
-//! index existed only in memory; only closed segments store theirs, in the footer.
+//! Gets the index of the part of the active segment that an earlier incarnation wrote: from the
+//! file that its close has left, or else by a scan.
 
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
+use palisade_engine_format::ClosedSegment;
 use palisade_engine_format::id::SegmentId;
-use palisade_engine_format::{ClosedSegment, IndexEntry};
-use palisade_engine_io::{AnyDisk, AnyFile};
+use palisade_engine_io::AnyFile;
+use palisade_engine_io::disk::Disk;
 
 use crate::log::StoredLog;
-use crate::log::read::background::read_in_background;
-use crate::log::write::buffer::GROUP_BUFFER_BYTES_MAX;
-use crate::parts::segment::{
-    PayloadCheck, SegmentCursor, SegmentEnd, SegmentRead, SegmentReadError, SegmentReader, Sharing,
-    SparseIndex,
-};
+use crate::parts::device::gate::ReadPriority;
+use crate::parts::segment::{ScanError, ScanRange, SparseIndex, saved_index, scan_segment};
 
-/// The size of one read, and the minimum distance between two rebuilt index entries.
-const CHUNK_BYTES: usize = 256 << 10;
+/// The size of one step of a scan.
+const STEP_BYTES: usize = 1 << 20;
 
-// A chunk holds a group's first batch and everything buffered with it, so each read reaches a new
-// group.
-const _: () = assert!(CHUNK_BYTES >= GROUP_BUFFER_BYTES_MAX);
+/// The index of a smaller segment is not saved, because one read rebuilds it.
+const SAVED_FROM_BYTES: u64 = 256 << 10;
 
 /// The most indexes that a shard rebuilds at once. Each rebuild keeps a file open.
 const INDEXED_AT_ONCE: usize = 4;
@@ -61,14 +58,12 @@ impl StoredLog {
         }
         indexing.add(1);
         let pin = self.files.read_segments.pin(segment);
-        let reader = SegmentReader::new(self.store.env.disk.clone(), file.clone(), segment);
+        let file = file.clone();
         let log = self.clone();
         self.store.env.runtime.spawn(Box::pin(async move {
-            match log.find_index(&reader, &unindexed).await {
-                Ok(index) => {
-                    log.add_index(&unindexed, &index);
-                    log.files.read_segments.end_indexing();
-                }
+            log.load_saved_index(segment).await;
+            match log.scan_for_index(&file, &unindexed).await {
+                Ok(()) => log.files.read_segments.end_indexing(),
                 Err(error) => {
                     tracing::warn!(partition = %log.id, %segment, %error,
                         "cannot rebuild the index of a segment");
@@ -85,48 +80,85 @@ impl StoredLog {
         state.segments.find_written(segment)?.writer.unindexed().copied()
     }
 
-    /// Scans the segment for group starts, one chunk at a time so that other reads can interleave.
-    async fn find_index(
-        &self,
-        reader: &SegmentReader<AnyDisk>,
-        unindexed: &ClosedSegment,
-    ) -> Result<SparseIndex, SegmentReadError> {
-        let mut index = SparseIndex::default();
-        let mut read = SegmentRead {
-            from: unindexed.base_offset,
-            cursor: SegmentCursor::first(unindexed.base_offset),
-            end: SegmentEnd { position: unindexed.end_position, offset: unindexed.end_offset },
-            bytes_max: CHUNK_BYTES,
-            markers: true,
-            payloads: PayloadCheck::Later,
-            sharing: Sharing::Lend,
-        };
-        while read.from < unindexed.end_offset && !self.store.env.is_closing() {
-            let answer = read_in_background(&self.store, reader, read).await?;
-            let Some(first) = answer.batches.first() else { break };
-            let SegmentCursor { position, offset } = read.cursor;
-            if read.from == offset && index.entries().last().is_none_or(|it| it.position < position)
-            {
-                index.note(IndexEntry { offset, position, time: first.append_time() });
-            }
-            // Fields that contradict each other despite their checksums can stall the scan.
-            if answer.cursor.position <= position && answer.next_offset <= read.from {
-                break;
-            }
-            // The next chunk also starts at a group, unless this group is larger than a chunk.
-            read.from = if answer.cursor.position > position {
-                answer.cursor.offset
-            } else {
-                answer.next_offset
-            };
-            read.cursor = answer.cursor;
-        }
-        Ok(index)
+    /// Returns whether a read of `segment` should wait for its saved index.
+    pub(crate) fn may_load_saved_index(&self, segment: SegmentId) -> bool {
+        !self.files.read_segments.saved_index_sought.initialized()
+            && self.unindexed(segment).is_some()
     }
 
-    fn add_index(&self, unindexed: &ClosedSegment, index: &SparseIndex) {
-        if !self.store.env.is_closing() {
-            self.state.borrow_mut().segments.add_index(unindexed, index);
+    /// Completes the index of `segment` from the saved one, unless that was tried before.
+    pub(crate) fn load_saved_index(&self, segment: SegmentId) -> LocalBoxFuture<'_, ()> {
+        Box::pin(async move {
+            let load = async || {
+                let is_saved = |part: &ClosedSegment| part.end_position.0 >= SAVED_FROM_BYTES;
+                let Some(unindexed) = self.unindexed(segment).filter(is_saved) else { return };
+                let io = &self.store.packs.reader.io;
+                match saved_index::load(io, &self.directory, &unindexed).await {
+                    Ok(Some(index)) => {
+                        self.state.borrow_mut().segments.add_index(&unindexed, index)
+                    }
+                    Ok(None) => {}
+                    Err(error) => tracing::warn!(%error, "cannot read a saved index; scanning"),
+                }
+            };
+            self.files.read_segments.saved_index_sought.get_or_init(load).await;
+        })
+    }
+
+    /// Leaves the index of a drained log's active segment for the next incarnation.
+    pub(crate) fn save_index(&self) -> LocalBoxFuture<'_, ()> {
+        Box::pin(async move {
+            let large = self.state.borrow().segments.active().and_then(|active| {
+                let writer = &active.writer;
+                (writer.point().position.0 >= SAVED_FROM_BYTES).then(|| writer.segment())
+            });
+            let Some(segment) = large else { return };
+            self.load_saved_index(segment).await;
+            let footer = self.state.borrow().segments.find_written(segment).and_then(|written| {
+                written.writer.unindexed().is_none().then(|| written.writer.footer())
+            });
+            let io = &self.store.packs.reader.io;
+            if let Some(footer) = footer
+                && let Err(error) = saved_index::save(io, &self.directory, &footer).await
+            {
+                tracing::warn!(%error, "cannot save an index; the next read will rebuild it");
+            }
+        })
+    }
+
+    /// Scans the segment in steps, so that other reads can interleave.
+    async fn scan_for_index(
+        &self,
+        file: &AnyFile,
+        unindexed: &ClosedSegment,
+    ) -> Result<(), ScanError> {
+        let env = &self.store.env;
+        let mut index = SparseIndex::default();
+        let mut range = ScanRange::of_closed(unindexed);
+        while range.start.position < unindexed.end_position {
+            if env.is_closing() || self.unindexed(unindexed.segment).is_none() {
+                return Ok(());
+            }
+            let end = range.start.position.plus(STEP_BYTES as u64).min(unindexed.end_position);
+            range.end = Some(end);
+            let permit = env.gate.acquire(STEP_BYTES, ReadPriority::Background).await;
+            let scanned = scan_segment(&env.disk, file, range, |_| {}).await;
+            drop(permit);
+            let report = match scanned {
+                Err(ScanError::ArenaFull { bytes }) if env.disk.arena().could_lend(bytes) => {
+                    self.store.memory.wait_for_memory(bytes).await;
+                    continue;
+                }
+                scanned => scanned?,
+            };
+            index.extend(&report.index);
+            // The file was cut short.
+            if report.end.position < end {
+                break;
+            }
+            range = ScanRange { start: report.end, is_chain_known: report.is_chain_known, ..range };
         }
+        self.state.borrow_mut().segments.add_index(unindexed, index);
+        Ok(())
     }
 }

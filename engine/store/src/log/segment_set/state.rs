@@ -428,7 +428,7 @@ impl SegmentSet {
 
     /// Adds the rebuilt index of `unindexed`, unless its segment was closed or truncated in the
     /// meantime.
-    pub(crate) fn add_index(&mut self, unindexed: &ClosedSegment, index: &SparseIndex) {
+    pub(crate) fn add_index(&mut self, unindexed: &ClosedSegment, index: SparseIndex) {
         let found =
             self.written_mut().find(|written| written.writer.unindexed() == Some(unindexed));
         if let Some(found) = found {

@@ -17,9 +17,10 @@ const SMALL_SHARE: u64 = 4;
 /// the default arena, that is at least 2 TiB.
 pub(crate) const UNMERGED_PACKS_MAX: usize = 1 << 18;
 
-/// A pack of this size, whose runs have this mean size, gains too little from a merge.
+/// A pack of this size, whose runs have this mean size, gains too little from a merge. A longer
+/// stretch of batches is several runs, so the mean stays near the writer's target of 8 KiB.
 const FULL_PACK_BYTES_MIN: u64 = 4 << 20;
-const LONG_RUN_BYTES_MIN: u64 = 16 << 10;
+const LONG_RUN_BYTES_MIN: u64 = 7 << 10;
 
 /// Returns whether a pack's runs are long enough without a merge.
 pub(super) fn reads_well(pack: &PackEntry) -> bool {

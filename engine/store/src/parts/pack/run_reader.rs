@@ -20,6 +20,9 @@ use crate::parts::segment::SegmentReadError;
 /// The disk reads that one read or search has in flight.
 pub(crate) const READS_AT_ONCE: usize = 32;
 
+/// A read joins neighbouring runs until they have this size, and fetches them together.
+pub(crate) const JOINED_BYTES_TARGET: usize = 64 << 10;
+
 /// Takes the record batches of `offsets`, up to `bytes_max` but at least one. Also returns the
 /// offset after them. Each run comes with its file, and damage is an error only if it comes first.
 pub(crate) async fn take_batches(

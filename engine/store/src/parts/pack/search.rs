@@ -22,7 +22,7 @@ use super::Pack;
 use super::packs::Packs;
 use super::reader::PackReader;
 use super::run_parts::run_parts;
-use super::run_reader::{READS_AT_ONCE, gap_error, take_batches};
+use super::run_reader::{JOINED_BYTES_TARGET, READS_AT_ONCE, gap_error, take_batches};
 use crate::parts::files::error::SharedError;
 use crate::parts::segment::SegmentReadError;
 
@@ -319,9 +319,12 @@ impl PackedRead {
         let has_earlier = summary.last_keys[..block].last().is_some_and(|it| it.segment == segment)
             || runs.iter().any(|run| run.segment == segment);
         let is_wanted = |run: &&Run| run.segment == segment && !is_before(&run.key());
-        let runs: Vec<_> = runs.iter().filter(is_wanted).copied().collect();
-        Ok(match (runs.is_empty(), has_earlier) {
-            (false, _) => Probe::Runs(runs),
+        let mut joined = Vec::new();
+        for run in runs.iter().filter(is_wanted) {
+            run.push_joined(&mut joined, self.bytes_max.min(JOINED_BYTES_TARGET));
+        }
+        Ok(match (joined.is_empty(), has_earlier) {
+            (false, _) => Probe::Runs(joined),
             (true, true) => Probe::Earlier,
             (true, false) => Probe::Absent,
         })

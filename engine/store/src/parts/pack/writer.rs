@@ -18,8 +18,11 @@ use crate::parts::files::file_io::FileIo;
 use crate::parts::files::layout::ShardDirectory;
 use crate::parts::journal::{Entry, LiveFrames};
 
-/// A run takes no more batches once it has this size. A read fetches whole runs.
-const RUN_BYTES_TARGET: u32 = 64 << 10;
+/// A run takes no more batches once it has this size. A lookup reads a whole run.
+const RUN_BYTES_TARGET: usize = 8 << 10;
+
+/// Up to this size, batches that are added together stay in one run, which saves decoding them.
+const UNSPLIT_BYTES_MAX: usize = RUN_BYTES_TARGET / 4;
 
 /// The identity of a pack that is about to be written.
 #[derive(Clone, Debug)]
@@ -86,6 +89,25 @@ pub(crate) fn describe_entry<O>(
     }
 }
 
+/// Describes each batch of `run` as a run. Returns `None` if there is only one, or if a header is
+/// damaged.
+fn split(run: &Run, mut batches: &[u8]) -> Option<Vec<Run>> {
+    let mut parts = Vec::new();
+    let mut position = run.position;
+    let mut offset = run.base_offset;
+    while !batches.is_empty() {
+        let header = BatchHeader::decode(batches).ok()?;
+        if header.stamp.base_offset != offset || header.total_bytes() == run.bytes as usize {
+            return None;
+        }
+        batches = batches.get(header.total_bytes()..)?;
+        parts.push(Run { position, ..describe_batch(run.segment, &header) });
+        position = position.plus(header.total_bytes() as u64);
+        offset = header.next_offset();
+    }
+    (offset == run.next_offset).then_some(parts)
+}
+
 /// A pack that is being written. If that fails, the caller removes its file.
 pub(crate) struct PackWriter<'a> {
     io: &'a FileIo,
@@ -102,7 +124,7 @@ pub(crate) struct PackWriter<'a> {
 /// The space for the index of `bytes` of batches in at most `stretches` gapless ranges of offsets,
 /// and its number of runs.
 fn index_space(stretches: usize, bytes: u64) -> (Position, usize) {
-    let full_runs = usize::try_from(bytes / u64::from(RUN_BYTES_TARGET));
+    let full_runs = usize::try_from(bytes / RUN_BYTES_TARGET as u64);
     let runs_max = stretches + full_runs.expect("the runs fit in memory");
     (Position(index_bytes_max(runs_max)), runs_max)
 }
@@ -161,23 +183,18 @@ impl<'a> PackWriter<'a> {
         assert!(batches.len() == run.bytes as usize);
         let position = self.data.end();
         self.data.push(batches);
-        self.push_in_place(&Run { position, ..*run });
+        let run = Run { position, ..*run };
+        match (batches.len() > UNSPLIT_BYTES_MAX).then(|| split(&run, batches)).flatten() {
+            Some(parts) => parts.iter().for_each(|part| self.push_in_place(part)),
+            None => self.push_in_place(&run),
+        }
     }
 
     /// Adds a run whose batches are already at its position.
     pub(crate) fn push_in_place(&mut self, run: &Run) {
-        let Some(last) = self.runs.last_mut() else { return self.runs.push(*run) };
-        assert!((last.segment, last.next_offset) <= (run.segment, run.base_offset), "sorted");
-        let is_adjacent = (last.segment, last.next_offset) == (run.segment, run.base_offset)
-            && last.positions().end == run.position;
-        if is_adjacent && last.bytes < RUN_BYTES_TARGET {
-            last.next_offset = run.next_offset;
-            last.bytes += run.bytes;
-            last.last_time = last.last_time.max(run.last_time);
-            last.has_state |= run.has_state;
-        } else {
-            self.runs.push(*run);
-        }
+        let last_end = self.runs.last().map(|last| (last.segment, last.next_offset));
+        assert!(last_end <= Some((run.segment, run.base_offset)), "sorted");
+        run.push_joined(&mut self.runs, RUN_BYTES_TARGET);
     }
 
     /// Returns whether enough has been pushed for one write.

@@ -4,9 +4,7 @@
 //! before it is used.
 
 use palisade_engine_format::id::{BLOCK_BYTES, Offset, Position};
-use palisade_engine_format::{
-    ClosedSegment, DurableMark, FIRST_GROUP_POSITION, Footer, SegmentPoint,
-};
+use palisade_engine_format::{ClosedSegment, Footer};
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile, WriteMode};
 
 use super::index::SparseIndex;
@@ -92,13 +90,18 @@ pub async fn load_footer<D: Disk>(
     let Some(whole) = read(disk, file, closed.end_position, footer_bytes).await? else {
         return Ok(None);
     };
-    Ok(Footer::decode(&whole).ok().filter(|footer| {
+    Ok(decode_footer_of(closed, &whole))
+}
+
+/// Returns the footer in `bytes`, if it is valid and matches `closed` exactly.
+pub(super) fn decode_footer_of(closed: &ClosedSegment, bytes: &[u8]) -> Option<Footer> {
+    Footer::decode(bytes).ok().filter(|footer| {
         footer.segment == closed.segment
             && footer.base_offset == closed.base_offset
             && footer.end_offset == closed.end_offset
             && footer.end_position == closed.end_position
             && footer.last_chain == closed.last_chain
-    }))
+    })
 }
 
 /// Rebuilds the footer of a closed segment by scanning it. Every group is validated, and the report
@@ -112,30 +115,8 @@ pub async fn rebuild_footer<D: Disk>(
     file: &D::File,
     closed: &ClosedSegment,
 ) -> Result<(Footer, ScanReport), ScanError> {
-    let start = SegmentPoint {
-        position: FIRST_GROUP_POSITION,
-        offset: closed.base_offset,
-        ..SegmentPoint::default()
-    };
-    let range = ScanRange {
-        segment: closed.segment,
-        start,
-        is_chain_known: false,
-        durable: DurableMark { offset: closed.end_offset, position: closed.end_position },
-        end: Some(closed.end_position),
-    };
-    let report = scan_segment(disk, file, range, |_| {}).await?;
-    let footer = Footer {
-        segment: closed.segment,
-        base_offset: closed.base_offset,
-        end_offset: closed.end_offset,
-        end_position: closed.end_position,
-        last_chain: closed.last_chain,
-        first_time: closed.first_time,
-        last_time: closed.last_time,
-        entries: report.index.entries().to_vec(),
-    };
-    Ok((footer, report))
+    let report = scan_segment(disk, file, ScanRange::of_closed(closed), |_| {}).await?;
+    Ok((report.index.footer(closed), report))
 }
 
 /// Loads an index of a closed segment that covers `offset`, from the footer if possible and
@@ -151,7 +132,7 @@ pub async fn load_index<D: Disk>(
     offset: Offset,
 ) -> Result<SparseIndex, ScanError> {
     if let Some(footer) = load_footer(disk, file, closed).await? {
-        let index = SparseIndex::from_entries(footer.entries);
+        let index = SparseIndex::of_footer(footer);
         if index.covers(offset) {
             return Ok(index);
         }

@@ -4,32 +4,57 @@
 //! The index is a cache. A lookup returns a group at or before the target, and the reader scans
 //! forward from there.
 
-use palisade_engine_format::id::{Offset, Position};
+use palisade_engine_format::id::Offset;
 use palisade_engine_format::{
-    ClosedSegment, FIRST_GROUP_POSITION, INDEX_ENTRIES_MAX, IndexEntry, WallTime,
+    ClosedSegment, FIRST_GROUP_POSITION, Footer, INDEX_ENTRIES_MAX, IndexEntry, WallTime,
 };
+
+use super::batch_index::BatchIndex;
 
 /// The minimum distance between indexed groups. It doubles each time the index is full.
 pub const INDEX_SPACING_BYTES: u64 = 64 << 10;
 
-/// A sample of a segment's groups, in order.
+/// A sample of a segment's groups, in order, with a denser one of its batches.
 #[derive(Clone, Debug)]
 pub struct SparseIndex {
     entries: Vec<IndexEntry>,
     spacing_bytes: u64,
+    pub(crate) batches: BatchIndex,
 }
 
 impl Default for SparseIndex {
     fn default() -> SparseIndex {
-        SparseIndex { entries: Vec::new(), spacing_bytes: INDEX_SPACING_BYTES }
+        let batches = BatchIndex::default();
+        SparseIndex { entries: Vec::new(), spacing_bytes: INDEX_SPACING_BYTES, batches }
     }
 }
 
 impl SparseIndex {
-    /// Creates an index from a footer's entries, whose order was validated during decoding.
-    #[must_use]
-    pub fn from_entries(entries: Vec<IndexEntry>) -> SparseIndex {
-        SparseIndex { entries, ..SparseIndex::default() }
+    /// Takes the index of a footer, whose order was validated during decoding.
+    pub(super) fn of_footer(footer: Footer) -> SparseIndex {
+        let batches = BatchIndex::from_starts(footer.batches);
+        SparseIndex { entries: footer.entries, spacing_bytes: INDEX_SPACING_BYTES, batches }
+    }
+
+    /// Returns the footer of the segment that this index covers.
+    pub(crate) fn footer(&self, closed: &ClosedSegment) -> Footer {
+        Footer {
+            segment: closed.segment,
+            base_offset: closed.base_offset,
+            end_offset: closed.end_offset,
+            end_position: closed.end_position,
+            last_chain: closed.last_chain,
+            first_time: closed.first_time,
+            last_time: closed.last_time,
+            entries: self.entries.clone(),
+            batches: self.batches.starts().to_vec(),
+        }
+    }
+
+    /// Adds the index of a later part of the segment.
+    pub(crate) fn extend(&mut self, later: &SparseIndex) {
+        later.entries.iter().for_each(|entry| self.note(*entry));
+        self.batches.extend(&later.batches);
     }
 
     /// Offers the segment's next group to the index, which skips most groups.
@@ -86,12 +111,6 @@ impl SparseIndex {
         Some(self.entries[at_or_after.checked_sub(1)?])
     }
 
-    /// Removes the entries at or after `end`.
-    pub fn truncate(&mut self, end: Position) {
-        let kept = self.entries.partition_point(|entry| entry.position < end);
-        self.entries.truncate(kept);
-    }
-
     /// All entries, in order.
     #[must_use]
     pub fn entries(&self) -> &[IndexEntry] {
@@ -110,6 +129,8 @@ impl SparseIndex {
 
 #[cfg(test)]
 mod tests {
+    use palisade_engine_format::id::Position;
+
     use super::*;
 
     fn entry(offset: u64, position: u64) -> IndexEntry {
@@ -134,8 +155,6 @@ mod tests {
         assert_eq!(index.locate(Offset(u64::MAX)), Some(entries[3]));
         assert_eq!(index.locate_time(WallTime(3 << 40)), Some(entries[1]));
         assert_eq!(index.locate_time(WallTime(0)), None);
-        index.truncate(Position(9 << 40));
-        assert_eq!(index.entries(), &entries[..2]);
     }
 
     #[test]

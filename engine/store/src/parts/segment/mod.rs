@@ -3,6 +3,7 @@
 //! This module knows nothing of partitions. The layer above decides what is committed, when to roll
 //! and what to retain.
 
+pub(crate) mod batch_index;
 pub(crate) mod chunk;
 pub(crate) mod closing;
 #[cfg(test)]
@@ -10,12 +11,14 @@ mod damage_tests;
 pub(crate) mod file;
 pub(crate) mod group_check;
 pub(crate) mod index;
+pub(crate) mod lookup;
 pub(crate) mod mapped;
 pub(crate) mod pin;
 pub(crate) mod read_plan;
 pub(crate) mod reader;
 #[cfg(test)]
 mod recycled_tests;
+pub(crate) mod saved_index;
 pub(crate) mod scan;
 pub(crate) mod survey;
 #[cfg(test)]

@@ -80,10 +80,6 @@ impl ReadPlanner<'_> {
             let is_below = found.header.next_offset < plan.next_offset
                 || (found.header.next_offset == plan.next_offset && !self.read.markers);
             if !is_below && group.len() < found.header.length_bytes as usize {
-                if self.read.is_lookup() && plan.batches.is_empty() {
-                    // A batch that is cut off looks damaged. The whole group tells which it is.
-                    self.take_group(&mut plan, &found, group);
-                }
                 return plan.stop_with(PlanStop::NeedsBytes(found.header.padded_bytes()));
             }
             if !is_below && !self.take_group(&mut plan, &found, group) {
@@ -96,7 +92,7 @@ impl ReadPlanner<'_> {
         }
     }
 
-    /// Selects batches from a group, as far as it is in the chunk. Returns whether to continue with
+    /// Selects batches from a group that is entirely in the chunk. Returns whether to continue with
     /// the next group.
     fn take_group(&self, plan: &mut ReadPlan, found: &FoundGroup, group: &[u8]) -> bool {
         let start = found.header.position;
@@ -122,9 +118,6 @@ impl ReadPlanner<'_> {
                     return false;
                 }
             };
-            if range.end > group.len() {
-                return false;
-            }
             if !self.wants(plan, &batch) {
                 continue;
             }

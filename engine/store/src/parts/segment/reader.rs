@@ -17,6 +17,7 @@ use palisade_engine_io::arena::SharedExtent;
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile};
 
 use super::chunk::{Chunk, ChunkMemory};
+use super::lookup::Lookup;
 use super::read_plan::{PlanStop, ReadPlan, ReadPlanner};
 use super::scan::ScanError;
 use super::survey::{SurveyDepth, survey};
@@ -27,9 +28,6 @@ pub const READ_BYTES_MIN: usize = 64 << 10;
 
 /// The maximum size of a disk read, unless a single group is larger.
 pub const READ_BYTES_MAX: usize = 1 << 20;
-
-/// The largest read that counts as a lookup.
-const LOOKUP_BYTES_MAX: usize = 16 << 10;
 
 /// The group at which a read starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,13 +101,6 @@ pub struct SegmentRead {
     pub sharing: Sharing,
 }
 
-impl SegmentRead {
-    /// Returns whether the read wants so little that it should not load its whole group.
-    pub(crate) fn is_lookup(&self) -> bool {
-        self.bytes_max <= LOOKUP_BYTES_MAX && !self.markers
-    }
-}
-
 /// The result of a segment read.
 #[derive(Clone, Debug)]
 pub struct SegmentReadAnswer {
@@ -126,6 +117,7 @@ pub struct SegmentReadAnswer {
 pub(crate) struct SegmentRuns {
     pub(crate) runs: BatchRuns,
     pub(crate) next_offset: Offset,
+    /// After a lookup, this may be an earlier group than the one in which the next read starts.
     pub(crate) cursor: SegmentCursor,
 }
 
@@ -252,6 +244,21 @@ impl<D: Disk> SegmentReader<D> {
                 _ => cursor = self.resume_after(&read, cursor).await?,
             }
         }
+    }
+
+    /// Serves a small read from the blocks of `lookup`. Returns `None` if they lack its first batch,
+    /// or if the arena is full. [`read`](Self::read) then finds the cause.
+    pub(crate) async fn look_up(
+        &self,
+        read: &SegmentRead,
+        lookup: &Lookup,
+    ) -> Result<Option<SegmentRuns>, DiskError> {
+        let Some(blocks) = self.disk.arena().allocate(lookup.bytes()) else { return Ok(None) };
+        let blocks = self.file.read(blocks, lookup.blocks.start).await?;
+        let (batches, next_offset) = lookup.select(blocks.as_slice(), self.segment, read);
+        let plan = ReadPlan { batches, next_offset, cursor: read.cursor, stop: PlanStop::Done };
+        let is_found = !plan.batches.is_empty();
+        Ok(is_found.then(|| answer_from_trimmed(Chunk::Arena(blocks), plan, read.sharing)))
     }
 
     /// Serves a read from a chunk of the file that is already in memory. The chunk starts at

@@ -10,8 +10,9 @@ use std::ops::Range;
 
 use palisade_engine_format::id::{BLOCK_BYTES, Epoch, Offset, Position, SegmentId};
 use palisade_engine_format::{
-    BatchHeader, BatchKind, DurableMark, EpochStart, FormatError, GROUP_HEADER_BYTES, GroupHeader,
-    IndexEntry, SegmentPoint, WallTime,
+    BatchHeader, BatchKind, BatchStart, ClosedSegment, DurableMark, EpochStart,
+    FIRST_GROUP_POSITION, FormatError, GROUP_HEADER_BYTES, GroupHeader, IndexEntry, SegmentPoint,
+    WallTime,
 };
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile};
 
@@ -35,6 +36,24 @@ pub struct ScanRange {
     pub durable: DurableMark,
     /// The segment's end, if it is known. Otherwise the scan finds it.
     pub end: Option<Position>,
+}
+
+impl ScanRange {
+    /// The whole of a closed segment.
+    pub(crate) fn of_closed(closed: &ClosedSegment) -> ScanRange {
+        let start = SegmentPoint {
+            position: FIRST_GROUP_POSITION,
+            offset: closed.base_offset,
+            ..SegmentPoint::default()
+        };
+        ScanRange {
+            segment: closed.segment,
+            start,
+            is_chain_known: false,
+            durable: DurableMark { offset: closed.end_offset, position: closed.end_position },
+            end: Some(closed.end_position),
+        }
+    }
 }
 
 /// A range that had been durable but failed validation.
@@ -235,9 +254,13 @@ impl<V: FnMut(&BatchHeader)> Scan<V> {
         let visit = &mut self.visit;
         let is_first = report.groups == 0;
         let mut first_time = None;
+        let mut position = header.position.plus(GROUP_HEADER_BYTES as u64);
         let Ok(chain) = check_group(group, found, |batch| {
             first_time.get_or_insert(batch.stamp.append_time);
             note_batch(report, batch);
+            let start = BatchStart { offset: batch.stamp.base_offset, position };
+            report.index.batches.note(start, batch.total_bytes());
+            position = position.plus(batch.total_bytes() as u64);
             visit(batch);
         }) else {
             return false;

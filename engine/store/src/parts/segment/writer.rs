@@ -7,12 +7,13 @@ use std::ops::Range;
 
 use palisade_engine_format::id::{BLOCK_BYTES, Offset, Position, SegmentId};
 use palisade_engine_format::{
-    ActiveSegment, BatchHeader, Chain, ClosedSegment, DurableMark, FIRST_GROUP_POSITION, Footer,
-    GROUP_BYTES_MAX, GROUP_HEADER_BYTES, GroupHeader, IndexEntry, NextSegment, SegmentPoint,
-    SegmentState, WallTime,
+    ActiveSegment, BatchHeader, BatchStart, Chain, ClosedSegment, DurableMark,
+    FIRST_GROUP_POSITION, Footer, GROUP_BYTES_MAX, GROUP_HEADER_BYTES, GroupHeader, IndexEntry,
+    NextSegment, SegmentPoint, SegmentState, WallTime,
 };
 use palisade_engine_io::arena::Extent;
 
+use super::batch_index::BatchIndex;
 use super::index::SparseIndex;
 
 /// A framed group's location in the segment, and the segment's state once the group is written.
@@ -80,26 +81,18 @@ impl SegmentWriter {
     /// [`add_index`](Self::add_index) is called, so lookups scan from the first group.
     #[must_use]
     pub fn resume(active: &ActiveSegment) -> SegmentWriter {
-        let written = ClosedSegment {
-            segment: active.segment,
-            base_offset: active.base_offset,
-            end_offset: active.durable.offset,
-            end_position: active.durable.position,
-            last_chain: active.durable.chain,
-            first_time: active.first_time,
-            last_time: active.last_time,
-            state: SegmentState::Healthy,
-        };
-        SegmentWriter {
+        let mut writer = SegmentWriter {
             segment: active.segment,
             file_bytes: active.file_bytes,
             base_offset: active.base_offset,
             point: active.durable,
             index: SparseIndex::default(),
-            unindexed: (active.durable.group > 0).then(|| Box::new(written)),
+            unindexed: None,
             first_time: active.first_time,
             last_time: active.last_time,
-        }
+        };
+        writer.unindexed = (active.durable.group > 0).then(|| Box::new(writer.framed()));
+        writer
     }
 
     /// Frames the group in `extent` and assigns its position.
@@ -126,7 +119,8 @@ impl SegmentWriter {
         let padded_bytes = self.reserve(filled_bytes)?;
         assert!(extent.len() >= padded_bytes);
         let bytes = extent.as_mut_slice();
-        let batches = BatchSummary::of(&bytes[GROUP_HEADER_BYTES..filled_bytes], self.point.chain);
+        let group = &bytes[..filled_bytes];
+        let batches = BatchSummary::of(group, &self.point, &mut self.index.batches);
         assert!(batches.base_offset == self.point.offset, "a group must start at the log end");
         let header = GroupHeader {
             segment: self.segment,
@@ -223,9 +217,9 @@ impl SegmentWriter {
     }
 
     /// Adds the index of the part that [`unindexed`](Self::unindexed) returns.
-    pub fn add_index(&mut self, before: &SparseIndex) {
-        let later = std::mem::replace(&mut self.index, before.clone());
-        later.entries().iter().for_each(|entry| self.index.note(*entry));
+    pub fn add_index(&mut self, before: SparseIndex) {
+        let later = std::mem::replace(&mut self.index, before);
+        self.index.extend(&later);
         self.unindexed = None;
     }
 
@@ -233,7 +227,12 @@ impl SegmentWriter {
     /// index entries, which may not cover the whole segment.
     #[must_use]
     pub fn footer(&self) -> Footer {
-        Footer {
+        self.index.footer(&self.framed())
+    }
+
+    /// Describes the framed groups as a closed segment.
+    fn framed(&self) -> ClosedSegment {
+        ClosedSegment {
             segment: self.segment,
             base_offset: self.base_offset,
             end_offset: self.point.offset,
@@ -241,7 +240,7 @@ impl SegmentWriter {
             last_chain: self.point.chain,
             first_time: self.first_time,
             last_time: self.last_time,
-            entries: self.index.entries().to_vec(),
+            state: SegmentState::Healthy,
         }
     }
 
@@ -286,7 +285,9 @@ struct BatchSummary {
 }
 
 impl BatchSummary {
-    fn of(batches: &[u8], before: Chain) -> BatchSummary {
+    /// Walks the batches of a group that will be written at `point`, and offers them to `index`.
+    fn of(group: &[u8], point: &SegmentPoint, index: &mut BatchIndex) -> BatchSummary {
+        let batches = &group[GROUP_HEADER_BYTES..];
         let decode =
             |batches| BatchHeader::decode_own(batches).expect("the caller wrote whole batches");
         let mut header = decode(batches);
@@ -296,11 +297,13 @@ impl BatchSummary {
             next_offset: header.stamp.base_offset,
             first_time: header.stamp.append_time,
             last_time: header.stamp.append_time,
-            chain: before,
+            chain: point.chain,
         };
         let mut at = 0;
         loop {
             assert!(header.stamp.base_offset == summary.next_offset, "batches must be consecutive");
+            let position = point.position.plus((GROUP_HEADER_BYTES + at) as u64);
+            index.note(BatchStart { offset: summary.next_offset, position }, header.total_bytes());
             summary.count += 1;
             summary.next_offset = header.next_offset();
             summary.last_time = header.stamp.append_time;

@@ -14,6 +14,7 @@ use tokio::sync::oneshot;
 
 use super::cursors::Cursors;
 use crate::parts::pack::Pack;
+use crate::parts::pack::run_reader::JOINED_BYTES_TARGET;
 use crate::parts::pack::search::PackedRead;
 use crate::store::Store;
 
@@ -164,7 +165,8 @@ fn load(
             return Some(Index::TooLarge(blocks));
         }
         let mut runs = Vec::with_capacity(usize::try_from(pack.entry.runs).ok()?);
-        owner.packs.reader.for_each_run(&pack, |run| runs.push(run)).await.ok()?;
+        let join = |run: Run| run.push_joined(&mut runs, JOINED_BYTES_TARGET);
+        owner.packs.reader.for_each_run(&pack, join).await.ok()?;
         let sequence = pack.entry.sequence;
         let data_bytes = pack.entry.data_bytes();
         Some(Index::Loaded { pack: Rc::downgrade(&pack), sequence, data_bytes, weight, runs })
