@@ -16,6 +16,7 @@ mod disk;
 mod operation;
 mod outgoing;
 mod registration;
+mod resubmitter;
 mod retries;
 mod runtime;
 mod submission_queue;

@@ -1,24 +1,15 @@
-//! Retries after transient kernel errors: completions with `EAGAIN` or `EINTR`, and submissions
-//! with `EAGAIN`. These errors do not indicate a device failure. Source: io_uring_enter(2).
+//! Retries of operations that complete with `EAGAIN` or `EINTR`. These errors do not indicate a
+//! device failure. Source: io_uring_enter(2).
 
 use std::io;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use rustix::io::Errno;
-use rustix::time::{
-    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create,
-    timerfd_settime,
-};
-use tokio::io::Interest;
-use tokio::io::unix::AsyncFd;
 
 /// The maximum number of retries of one operation. The backoff doubles from 1 ms and totals about
 /// one second.
 pub(super) const RETRIES_MAX: u32 = 10;
-
-/// The longest time that a rejected submission waits for its retry.
-const RESUBMIT_EVERY: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
 
 /// Counts the retries of one operation.
 #[derive(Debug, Default)]
@@ -41,30 +32,6 @@ impl Retries {
             Ok(())
         })
     }
-}
-
-/// Returns a task that wakes the runtime periodically for as long as the runtime lives.
-///
-/// tokio-uring submits when its thread parks, and ignores a rejected submission. If the shard's own
-/// timer was among the rejected entries, nothing else would wake the thread to submit again. The
-/// task uses a timerfd, because a tokio timer would add work to every park.
-pub(super) fn resubmitter() -> io::Result<impl Future<Output = ()>> {
-    let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
-    let timer = timerfd_create(TimerfdClockId::Monotonic, flags)?;
-    let every = Itimerspec { it_interval: RESUBMIT_EVERY, it_value: RESUBMIT_EVERY };
-    timerfd_settime(&timer, TimerfdTimerFlags::empty(), &every)?;
-    // SAFETY: `timer` owns its descriptor, which stays open and the same until the `AsyncFd` drops
-    // it.
-    let timer = unsafe { AsyncFd::register_with_interest(timer, Interest::READABLE) }?;
-    Ok(async move {
-        loop {
-            let read = |timer: &_| Ok(rustix::io::read(timer, &mut [0_u8; 8])?);
-            if let Err(error) = timer.async_io(Interest::READABLE, read).await {
-                tracing::error!(%error, "timer failed; rejected submissions are not retried");
-                return;
-            }
-        }
-    })
 }
 
 #[cfg(test)]

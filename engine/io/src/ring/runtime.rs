@@ -14,7 +14,7 @@ use rustix::io::Errno;
 
 use super::disk::{Caching, RingDisk};
 use super::operation::{RingTurn, begin_timer, cancel_all};
-use super::retries::resubmitter;
+use super::resubmitter::resubmitter;
 use super::submission_queue::{self, ENTRIES};
 use super::transport::RingTransport;
 use crate::arena::Arena;

@@ -61,6 +61,17 @@ impl EntryNumber {
     }
 }
 
+/// How many entries this thread has pushed, and how many of them the kernel is known to have taken.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Progress {
+    pub(super) pushed: u64,
+    pub(super) confirmed: u64,
+}
+
+pub(super) fn progress() -> Progress {
+    FILL.with(|fill| Progress { pushed: fill.pushed.get(), confirmed: fill.confirmed.get() })
+}
+
 /// Returns whether an entry may be pushed now.
 #[inline]
 pub(super) fn may_push() -> bool {
