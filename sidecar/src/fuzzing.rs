@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use axum::http::{HeaderValue, header};
-use palisade_sidecar_metadata::fuzzing::round_trip;
 use palisade_sidecar_metadata::wire::{session, users};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use crate::admin::guard::token_of;
 use crate::agent::directory::identity::NodeIdentity;
@@ -21,6 +22,17 @@ pub fn member_file(bytes: &[u8]) {
     round_trip::<history::Stored>(bytes);
     round_trip::<BTreeMap<u32, session::Peer>>(bytes);
     round_trip::<users::UserTable>(bytes);
+}
+
+/// Checks that a value which decodes is encoded in a way that decodes to the same bytes again.
+fn round_trip<T: Serialize + DeserializeOwned>(payload: &[u8]) {
+    if let Some(&version) = payload.first()
+        && let Ok(value) = state_file::decode::<T>(version, payload)
+    {
+        let encoded = state_file::encode(version, &value);
+        let again: T = state_file::decode(version, &encoded).expect("an encoded value decodes");
+        assert!(state_file::encode(version, &again) == encoded);
+    }
 }
 
 /// Returns the token in the value of an `Authorization` header.

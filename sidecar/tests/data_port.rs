@@ -5,8 +5,8 @@ use futures_util::stream;
 use palisade_engine::{IoChoice, ShardIndex};
 use palisade_sidecar::client::{
     AppendOptions, BatchError, BatchingOptions, BatchingProducer, ClientError, Compression,
-    DataClient, DataClientConfig, DataError, PartitionReader, ProducerClient, ReadGroup,
-    ReceivedBatch, Record, RecordBatch, WallTime,
+    DataClient, DataClientConfig, DataError, PartitionReader, ProducerClient, ReadGroup, Record,
+    RecordBatch, WallTime,
 };
 use palisade_sidecar::types::Policy;
 use palisade_sidecar::{NodeAgent, NodeConfig};
@@ -15,6 +15,7 @@ use palisade_sidecar_metadata::wire::data::{
 };
 use palisade_sidecar_metadata::wire::frame::{DATA_FRAME_BYTES_MAX, read_frame, write_frame};
 use palisade_sidecar_metadata::wire::hello::{Hello, HelloAnswer};
+use palisade_sidecar_metadata::wire::reads::Guarantee;
 use palisade_sidecar_metadata::wire::session::PartitionKey;
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -23,11 +24,11 @@ use crate::harness::cluster::{Cluster, append, append_retrying, batch, read_all}
 use crate::harness::losing_proxy::LosingProxy;
 use crate::harness::{TIMEOUT, until};
 
-/// A connection of a client that knows only wire version 9, and the key of partition 0.
-async fn old_client(client: &DataClient, stream: &str) -> (TcpStream, PartitionKey) {
+/// A connection that has asked for no shard, and the key of partition 0.
+async fn raw_client(client: &DataClient, stream: &str) -> (TcpStream, PartitionKey) {
     let owners = client.owners(stream).await.unwrap();
     let mut socket = TcpStream::connect(&owners.owners[0].address).await.unwrap();
-    ask(&mut socket, &Request::Hello(Hello::of_client("old", None)), Bytes::new()).await;
+    ask(&mut socket, &Request::Hello(Hello::of_client("raw", None)), Bytes::new()).await;
     (socket, PartitionKey { stream: owners.stream, index: 0 })
 }
 
@@ -37,12 +38,8 @@ async fn ask(socket: &mut TcpStream, request: &Request, payload: Bytes) -> (Resp
     split(frame).map(|(_, response, payload)| (response, payload)).unwrap()
 }
 
-fn read_of(partition: PartitionKey, from: u64) -> Request {
-    Request::Read(ReadRequest { partition, from, bytes_max: 1 << 20, wait_ms: 0 })
-}
-
 #[tokio::test(flavor = "multi_thread")]
-async fn encoded_batches_are_replicated_and_old_clients_get_their_values() {
+async fn encoded_batches_are_replicated() {
     let cluster = Cluster::formed(3).await;
     cluster.create_replicated("s", 1, Policy::ServeSettled, (3, 3)).await;
     let client = cluster.client();
@@ -80,20 +77,6 @@ async fn encoded_batches_are_replicated_and_old_clients_get_their_values() {
         (read.batches[0].records().next(), read.next_offset),
         (Some((count, &b"foreign"[..])), count + 50)
     );
-    let (mut old, key) = old_client(&client, "s").await;
-    let (Response::Read(answer), payload) = ask(&mut old, &read_of(key, 0), Bytes::new()).await
-    else {
-        panic!()
-    };
-    let batches = ReceivedBatch::cut(&answer.batches, payload).unwrap();
-    assert!(
-        batches
-            .iter()
-            .flat_map(ReceivedBatch::records)
-            .eq((0..count).map(|offset| (offset, &value[..])))
-    );
-    let (refused, _) = ask(&mut old, &read_of(key, answer.next_offset), Bytes::new()).await;
-    assert!(matches!(refused, Response::Failed(DataError::Malformed { .. })), "{refused:?}");
     cluster.stop().await;
 }
 
@@ -117,11 +100,12 @@ async fn clients_reach_the_shard_of_each_partition() {
 
     let forwarded = || cluster.nodes.iter().map(NodeAgent::forwarded_requests).sum::<u64>();
     assert_eq!(forwarded(), 0);
-    let (mut old, key) = old_client(&client, "s").await;
+    let (mut raw, key) = raw_client(&client, "s").await;
     for index in 0..12 {
-        ask(&mut old, &Request::Watermarks(PartitionKey { index, ..key }), Bytes::new()).await;
+        let partition = PartitionKey { index, ..key };
+        ask(&mut raw, &Request::Bounds { partition, is_stale: false }, Bytes::new()).await;
     }
-    assert_eq!(forwarded(), 8, "an old client stays on the shard that accepted it");
+    assert_eq!(forwarded(), 8, "this connection stays on the shard that accepted it");
     cluster.stop().await;
 }
 
@@ -251,7 +235,7 @@ async fn large_appends_that_are_invalid_get_typed_refusals_and_the_connection_go
     let cluster = Cluster::formed(1).await;
     cluster.create("s", 1, Policy::ServeSettled).await;
     append(&cluster.client(), "s", 0, "first").await;
-    let (mut socket, partition) = old_client(&cluster.client(), "s").await;
+    let (mut socket, partition) = raw_client(&cluster.client(), "s").await;
     let valid = batch(&[&[1; 500_000]]);
     let mut send = async |payload: Bytes, payload_crc| {
         let (durability, expected_offset, producer) = Default::default();
@@ -264,6 +248,7 @@ async fn large_appends_that_are_invalid_get_typed_refusals_and_the_connection_go
             client_time_us: 0,
             producer,
             is_first_try: false,
+            encoding: 0,
         };
         ask(&mut socket, &Request::Append(request), payload).await.0
     };
@@ -290,9 +275,11 @@ async fn clients_that_never_read_take_bounded_memory_while_others_are_served() {
     append(&client, "s", 0, &"x".repeat(1_000_000)).await;
     let mut silent = Vec::new();
     for _ in 0..40 {
-        let (mut socket, key) = old_client(&client, "s").await;
+        let (mut socket, key) = raw_client(&client, "s").await;
+        let request = ReadRequest { partition: key, from: 0, bytes_max: 1 << 20, wait_ms: 0 };
+        let read = Request::Read { request, guarantee: Guarantee::Complete };
         for number in 0..64 {
-            write_frame(&mut socket, &[head(number, &read_of(key, 0))]).await.unwrap();
+            write_frame(&mut socket, &[head(number, &read)]).await.unwrap();
         }
         silent.push(socket);
     }

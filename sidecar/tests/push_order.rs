@@ -7,6 +7,7 @@ use crate::harness::{TIMEOUT, timings, until};
 use palisade_sidecar::types::{Lane, MetadataPoint};
 use palisade_sidecar::{NodeAgent, NodeConfig};
 use palisade_sidecar_metadata::wire::frame::{MESSAGE_BYTES_MAX, receive, send};
+use palisade_sidecar_metadata::wire::grant_ranges::GrantRanges;
 use palisade_sidecar_metadata::wire::hello::{Hello, HelloAnswer, SESSION_MAGIC, Welcome};
 use palisade_sidecar_metadata::wire::session::{
     FromNode, FromVoter, GrantChange, GrantFrame, NotLeading, PartitionKey, Policy, Push,
@@ -59,7 +60,9 @@ async fn serve(listener: TcpListener, lanes: mpsc::Sender<(TcpStream, u128)>) {
             match hello.lane {
                 Lane::Control => {
                     let message = receive(&mut stream, MESSAGE_BYTES_MAX).await;
-                    let FromNode::Register(registration) = message.unwrap() else { panic!() };
+                    let FromNode::Register(registration) = message.unwrap() else {
+                        return send(&mut stream, &FromVoter::NotBehind).await.unwrap();
+                    };
                     let registered = Registered {
                         node: 1,
                         cluster: CLUSTER,
@@ -67,6 +70,7 @@ async fn serve(listener: TcpListener, lanes: mpsc::Sender<(TcpStream, u128)>) {
                         lease_us: 1_000_000,
                         renew_every_us: u64::try_from(RENEW.as_micros()).unwrap(),
                         lease_at: None,
+                        incarnation: registration.incarnation,
                     };
                     send(&mut stream, &FromVoter::Registered(registered)).await.unwrap();
                     lanes.send((stream, registration.storage_id)).await.unwrap();
@@ -98,8 +102,10 @@ async fn fill_send_queue(lane: &mut TcpStream, node: &NodeAgent, index: u64, sto
     // The node answers each invalid request with a short error about its name, and does nothing
     // else.
     let nonsense = GrantFrame { stream_name: String::new(), replicas: vec![], ..grant(0, 1, 0) };
-    for count in std::iter::once(100_000).chain([1; 100]) {
-        send(lane, &FromVoter::Promise(vec![nonsense.clone(); count])).await.unwrap();
+    for count in [8_000; 13].into_iter().chain([1; 100]) {
+        send(lane, &FromVoter::Promise(GrantRanges::of(&vec![nonsense.clone(); count])))
+            .await
+            .unwrap();
     }
     push(lane, index, vec![grant(0, index, storage)]).await;
     until("the grant is applied", || node.status().applied == at(index)).await;

@@ -4,13 +4,15 @@
 use std::time::Duration;
 
 use palisade_sidecar::types::{Duty, HelloRefusal, Lane, Refusal};
-use palisade_sidecar_metadata::state::Command;
+use palisade_sidecar_metadata::state::{Command, DirectoryHistory, StorageId};
 use palisade_sidecar_metadata::status::Answer;
-use palisade_sidecar_metadata::wire::frame::{MESSAGE_BYTES_MAX, receive, send};
+use palisade_sidecar_metadata::wire::NEWEST_VERSION;
+use palisade_sidecar_metadata::wire::frame::{MESSAGE_BYTES_MAX, receive, send, send_encoded};
 use palisade_sidecar_metadata::wire::hello::{Hello, HelloAnswer, SESSION_MAGIC};
+use palisade_sidecar_metadata::wire::lookup::{Lookup, LookupAnswer};
 use palisade_sidecar_metadata::wire::session::{
-    FromNode, FromVoter, GrantChange, GrantFrame, Lookup, LookupAnswer, Push, Registered,
-    Registration, RegistrationRefusal, Renewal, RenewalAnswer, RenewalOutcome,
+    FromNode, FromVoter, GrantChange, GrantFrame, Push, Registered, Registration,
+    RegistrationRefusal, Renewal, RenewalAnswer, RenewalOutcome,
 };
 use palisade_sidecar_voter::session::SessionStatus;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -67,6 +69,8 @@ impl FakeNode {
         let hello = self.hello(Lane::Control, None, None);
         let (mut lane, answer) = open(address, &hello).await;
         assert!(matches!(answer, HelloAnswer::Welcome(_)), "{answer:?}");
+        let mut history = DirectoryHistory::new(StorageId(uuid::Uuid::from_u128(7)), 1);
+        (2..=self.incarnation).for_each(|start| history.begin(start.into()));
         let registration = Registration {
             name: self.name.to_owned(),
             incarnation: self.incarnation,
@@ -74,6 +78,9 @@ impl FakeNode {
             data_address: "127.0.0.1:1".to_owned(),
             admin_address: "127.0.0.1:2".to_owned(),
             rack: String::new(),
+            history,
+            host: String::new(),
+            version: NEWEST_VERSION,
         };
         send(&mut lane, &FromNode::Register(registration)).await.unwrap();
         lane
@@ -119,7 +126,9 @@ async fn follow(
     while !wanted(held) {
         let (at, change) = match next_message(lane).await {
             FromVoter::Push(Push { at, change, .. }) => (at, change),
-            FromVoter::Deleted(_) => continue,
+            FromVoter::Deleted(_) | FromVoter::Restoring { .. } | FromVoter::Unclaimed(_) => {
+                continue;
+            }
             other => panic!("{other:?}"),
         };
         assert!(last.is_none_or(|last| last <= at), "{last:?} then {at:?}");
@@ -185,6 +194,7 @@ async fn grants_are_pushed_in_full_then_as_deltas_and_a_new_incarnation_gets_new
     follow(&mut lane, &mut held, |held| held.len() == 6).await;
     let first_epoch = held[0].epoch;
 
+    drop(lane);
     let next = FakeNode { name: "n1", incarnation: 2 };
     let (mut lane, _, leader) = cluster.register(&next).await;
     held.clear();
@@ -203,8 +213,7 @@ async fn grants_are_pushed_in_full_then_as_deltas_and_a_new_incarnation_gets_new
     assert_eq!(answer, HelloAnswer::Refused(refused));
     let mut leftover = node.control_lane(&cluster.address(leader)).await;
     let answer = next_message(&mut leftover).await;
-    let superseded = RegistrationRefusal::Superseded { current: 2 };
-    assert_eq!(answer, FromVoter::Refused(superseded));
+    assert_eq!(answer, FromVoter::InUse { address: "127.0.0.1:1".to_owned() });
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -256,6 +265,22 @@ async fn a_renewing_node_is_never_declared_gone_and_keeps_its_lease_over_a_new_l
         tokio::time::sleep(Duration::from_micros(registered.renew_every_us)).await;
     }
     assert_eq!(cluster.status(successor).declared_gone, 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_of_a_release_before_0_4_0_is_told_the_upgrade_step() {
+    let cluster = Cluster::formed(0).await;
+    let hello = FakeNode { name: "n", incarnation: 2 }.hello(Lane::Control, None, None);
+    let (mut lane, _) = open(&cluster.address(cluster.leader().await), &hello).await;
+
+    send_encoded(&mut lane, b"\x09\x00\x01n\x02\x03\x01d\x01a\x00").await.unwrap();
+
+    let answer = next_message(&mut lane).await;
+    let FromVoter::Refused(RegistrationRefusal::Never { reason }) = answer else {
+        panic!("{answer:?}");
+    };
+    assert!(reason.contains("upgrade every process to release 0.4.0"), "{reason}");
+    assert!(cluster.voters.live().all(|voter| voter.view().node_by_name("n").is_none()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -6,16 +6,9 @@ use palisade_sidecar::client::{
     ClientError, DataClient, DataClientConfig, DataError, Decision, GroupClient, TransactionCalls,
     TransactionClient, TransactionState,
 };
-use palisade_sidecar::types::{Lane, Policy, Refusal, TRANSACTIONS_STREAM};
+use palisade_sidecar::types::{Policy, Refusal, TRANSACTIONS_STREAM};
 use palisade_sidecar_metadata::state::Command;
 use palisade_sidecar_metadata::status::Answer;
-use palisade_sidecar_metadata::wire::frame::{receive, send};
-use palisade_sidecar_metadata::wire::hello::{Hello, HelloAnswer, SESSION_MAGIC};
-use palisade_sidecar_metadata::wire::session::{
-    FromNode, FromVoter, Registration, RegistrationRefusal,
-};
-use tokio::io::AsyncWriteExt;
-use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
 
 use crate::harness::cluster::{Cluster, append, append_retrying, batch, read_all};
@@ -246,41 +239,5 @@ async fn consumer_that_has_waited_for_a_position_is_not_fenced_by_its_own_attemp
     let mut successor = GroupClient::new(client, "out").join("copier", &[0]).await.unwrap();
     assert_eq!(successor.position(0), Some(1));
     successor.commit(&[(0, 1)]).await.unwrap();
-    cluster.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn older_node_gets_no_session_once_transactions_exist() {
-    let cluster = Cluster::formed(1).await;
-    TransactionClient::start(cluster.client(), "job").await.unwrap();
-    let leader = &cluster.voters.configs[cluster.voters.leader().await];
-    let mut stream = TcpStream::connect(leader.listen).await.unwrap();
-    stream.write_all(&SESSION_MAGIC).await.unwrap();
-    let hello = Hello {
-        lane: Lane::Control,
-        cluster: None,
-        name: "old".into(),
-        node: None,
-        incarnation: 1,
-    };
-    send(&mut stream, &hello).await.unwrap();
-    receive::<HelloAnswer, _>(&mut stream, 4096).await.unwrap();
-    let registration = Registration {
-        name: "old".into(),
-        incarnation: 1,
-        storage_id: 7,
-        data_address: "127.0.0.1:1".into(),
-        admin_address: "127.0.0.1:2".into(),
-        rack: String::new(),
-    };
-
-    send(&mut stream, &FromNode::Register(registration)).await.unwrap();
-
-    let answer: FromVoter = receive(&mut stream, 4096).await.unwrap();
-    let FromVoter::Refused(RegistrationRefusal::Never { reason }) = answer else {
-        panic!("{answer:?}")
-    };
-    assert!(reason.contains("too old"), "{reason}");
-    assert!(cluster.voters.live().all(|voter| voter.view().node_by_name("old").is_none()));
     cluster.stop().await;
 }

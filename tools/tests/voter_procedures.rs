@@ -282,21 +282,16 @@ fn a_voter_that_advertises_its_address_is_found_there() {
     assert_eq!(seen["admin_address"], "v3.invalid:7204");
 }
 
-// The proxies make the voters speak protocol version 6 until each is restarted.
 #[test]
-fn voters_are_upgraded_one_after_the_other() {
+fn voters_are_restarted_one_after_the_other() {
     let mut group = Group::new();
-    let links = group.link();
-    links.iter().for_each(|link| link.set(Fault::Version6));
     group.start_all();
-    assert!(has_metric(&group, 1, "layout_read_by_all 2"));
 
-    for (number, link) in (1..=3).zip(&links) {
+    for number in 1..=3 {
         let other = number % 3 + 1;
         let value = format!("6{number}s");
         group.retry(other, &format!("can-stop v{number}"));
         group.stop(&[number]);
-        link.set(Fault::None);
         group.admit(other, &value);
         group.start(number);
 

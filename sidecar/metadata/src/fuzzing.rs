@@ -1,58 +1,43 @@
 //! Entry points for `tests/fuzz` into parsers that are private. Each panics on a finding.
 
 use bytes::Bytes;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 
 use crate::security::{Access, Rights, RightsRules, Security, Token, User, UserChange, Users};
-use crate::wire::session::health::{HealthReport, LookupV10, from_json};
+use crate::wire::session::health::{HealthReport, from_json};
 use crate::wire::{
-    consumers, data, decode_as, directory, discovery, encode_as, encoded, hello, pre_vote, probe,
-    reads, routes, session, transactions, users,
+    Message, data, decode, directory, encode, hello, lookup, pre_vote, probe, routes, session,
+    users,
 };
 
-/// Checks that a value which decodes is encoded in a way that decodes to the same bytes again.
-pub fn round_trip<T: Serialize + DeserializeOwned>(frame: &[u8]) {
-    if let Some(&version) = frame.first()
-        && let Ok(value) = decode_as::<T>(version, frame)
-    {
-        let encoded = encode_as(version, &value);
-        let again: T = decode_as(version, &encoded).expect("an encoded message decodes");
-        assert!(encode_as(version, &again) == encoded);
+/// Checks that a message which decodes is encoded in a way that decodes to the same bytes again.
+fn round_trip<M: Message>(frame: &[u8]) {
+    if let Ok(message) = decode::<M>(frame) {
+        let encoded = encode(&message);
+        let again: M = decode(&encoded).expect("an encoded message decodes");
+        assert!(encode(&again) == encoded);
     }
+}
+
+macro_rules! each {
+    ($frame:ident: $($message:ty),*) => { $(round_trip::<$message>($frame);)* };
 }
 
 /// Decodes a frame as each message of the data port.
 pub fn data_frame(frame: &[u8]) {
-    let shared = || Bytes::copy_from_slice(frame);
-    drop(encoded::split_request(shared()));
-    drop(encoded::split_response(shared()));
-    drop(data::split_as::<consumers::ConsumerRequest>(12, shared()));
-    drop(data::split_as::<consumers::ConsumerResponse>(12, shared()));
-    drop(data::split_as::<reads::RequestV14>(14, shared()));
-    drop(data::split_as::<reads::ResponseV14>(14, shared()));
-    drop(data::split_as::<transactions::RequestV17>(17, shared()));
-    drop(data::split_as::<transactions::ResponseV17>(17, shared()));
-    round_trip::<users::Login>(frame);
-    round_trip::<discovery::ToClient>(frame);
-    round_trip::<directory::PeerRequest>(frame);
-    round_trip::<directory::PeerAnswer>(frame);
-    round_trip::<pre_vote::PreVote>(frame);
-    round_trip::<probe::ClientPorts>(frame);
-    round_trip::<probe::Reached>(frame);
+    drop(data::split::<data::Request>(Bytes::copy_from_slice(frame)));
+    drop(data::split::<data::Response>(Bytes::copy_from_slice(frame)));
+    each!(frame: data::Request, data::Response, users::Login);
+    each!(frame: directory::PeerRequest, directory::PeerAnswer);
+    each!(frame: pre_vote::PreVote, pre_vote::Questions, probe::ClientPorts, probe::Reached);
 }
 
 /// Decodes a frame as each message between a node and a voter.
 pub fn session_frame(frame: &[u8]) {
-    macro_rules! each {
-        ($($message:ty),*) => { $(round_trip::<$message>(frame);)* };
-    }
-    each!(hello::Hello, hello::HelloAnswer, session::FromNode, session::FromVoter);
-    each!(session::Renewal, session::RenewalAnswer, session::Lookup, session::LookupAnswer);
-    each!(directory::DirectoryRequest, directory::DirectoryAnswer, LookupV10);
-    each!(routes::LookupV11, Vec<routes::RouteUpdate>, consumers::LookupV12);
-    each!(consumers::LookupAnswerV12, users::LookupV13, users::UserOffer, Option<users::UserTable>);
-    each!(transactions::LookupV17, transactions::LookupAnswerV17);
+    each!(frame: hello::Hello, hello::HelloAnswer, session::FromNode);
+    each!(frame: session::Renewal, session::RenewalAnswer, lookup::Lookup, lookup::LookupAnswer);
+    each!(frame: routes::RouteUpdates, users::UserUpdate);
+    // The ranges of a push are joined anew when it is encoded, so its bytes may change.
+    drop(decode::<session::FromVoter>(frame).map(|message| encode(&message)));
     drop(str::from_utf8(frame).map(from_json::<HealthReport>));
 }
 

@@ -401,11 +401,7 @@ impl AdminClient {
         &self,
         deadline: Duration,
     ) -> Result<BTreeMap<String, Vec<String>>, AdminError> {
-        match self.get_json("/v1/hosts", deadline).await {
-            // An earlier release has neither the route nor hosts.
-            Err(AdminError::Refused { answer, .. }) if lacks_route(&answer) => Ok(BTreeMap::new()),
-            hosts => hosts,
-        }
+        self.get_json("/v1/hosts", deadline).await
     }
 
     /// Returns the outcome of an operation, or `None` if the answering process does not know it.
@@ -639,8 +635,7 @@ impl AdminClient {
         self.post("/v1/queues", &request, operation_id, deadline).await
     }
 
-    /// Creates or alters a stream together with its labels. While a voter runs release 0.2.0 or
-    /// older, this is refused as `voters_too_old` or `not_found`.
+    /// Creates or alters a stream together with its labels.
     ///
     /// # Errors
     ///

@@ -106,7 +106,7 @@ fn weakest_streams(source: &Source, limit: usize) -> Option<Vec<Tolerance>> {
 
 async fn ask_voter<T: DeserializeOwned>(source: &Source, path: &str) -> Option<T> {
     let page = tokio::time::timeout(VOTER_WAIT, source.elsewhere(path.to_owned())).await.ok()??;
-    // A voter of an earlier release answers with a refusal.
+    // A refusal is no `T`.
     serde_json::from_slice(&page.body).ok()
 }
 

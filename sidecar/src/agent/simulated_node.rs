@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use palisade_sidecar_metadata::net::backoff::Backoff;
 use palisade_sidecar_metadata::net::stream::Stream;
+use palisade_sidecar_metadata::state::{DirectoryHistory, StorageId};
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::timings::Timings;
-use palisade_sidecar_metadata::wire::WireError;
 use palisade_sidecar_metadata::wire::connector::Connector;
 use palisade_sidecar_metadata::wire::frame::{
     MESSAGE_BYTES_MAX, RENEWAL_BYTES_MAX, read_frame, receive, send, within,
@@ -20,8 +20,10 @@ use palisade_sidecar_metadata::wire::session::{
     FromNode, FromVoter, Leader, Registered, Registration, RegistrationRefusal, Renewal,
     RenewalAnswer, RenewalOutcome,
 };
+use palisade_sidecar_metadata::wire::{NEWEST_VERSION, WireError};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
+use uuid::Uuid;
 
 use crate::agent::session::connect::{self, ConnectError};
 use crate::agent::session::lease::renewal_timeout;
@@ -125,13 +127,7 @@ impl SimulatedNode {
             FromVoter::Registered(registered) => registered,
             FromVoter::NotLeading(not_leading) => return Ok(End::NotLeading(not_leading.leader)),
             FromVoter::Refused(RegistrationRefusal::DeclaredGone) => return Ok(End::DeclaredGone),
-            FromVoter::Refused(_)
-            | FromVoter::Push(_)
-            | FromVoter::Promise(_)
-            | FromVoter::Peers(_)
-            | FromVoter::Describe(_)
-            | FromVoter::Remove(_)
-            | FromVoter::Deleted(_) => return Ok(End::Lost),
+            _ => return Ok(End::Lost),
         };
         account.sessions += 1;
         if registered.lease_at.is_some() {
@@ -142,6 +138,7 @@ impl SimulatedNode {
             lane: Lane::Lease,
             cluster: Some(welcome.cluster),
             node: Some(registered.node),
+            incarnation: registered.incarnation,
             ..hello
         };
         let timeout = renewal_timeout(self.timings.lease, self.timings.renew);
@@ -153,13 +150,18 @@ impl SimulatedNode {
     }
 
     fn registration(&self, incarnation: u64) -> Registration {
+        let storage_id = u128::from(crc32fast::hash(self.name.as_bytes()));
         Registration {
             name: self.name.clone(),
             incarnation,
-            storage_id: u128::from(crc32fast::hash(self.name.as_bytes())),
+            storage_id,
             data_address: "127.0.0.1:1".to_owned(),
             admin_address: "127.0.0.1:2".to_owned(),
             rack: String::new(),
+            // Every run of a simulated node counts as the same start of its process.
+            history: DirectoryHistory::new(StorageId(Uuid::from_u128(storage_id)), 1),
+            host: String::new(),
+            version: NEWEST_VERSION,
         }
     }
 

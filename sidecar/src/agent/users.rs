@@ -12,16 +12,16 @@ use std::time::Duration;
 use palisade_sidecar_metadata::host::task::spawn_blocking;
 use palisade_sidecar_metadata::security::{Access, Users};
 use palisade_sidecar_metadata::stop_flag::raised;
-use palisade_sidecar_metadata::wire::users::{LookupV13, OfferAnswer, UserTable};
-use palisade_sidecar_metadata::wire::version::{VERSION_13, VERSION_18};
-use palisade_sidecar_metadata::wire::{WireError, encode_as};
+use palisade_sidecar_metadata::wire::WireError;
+use palisade_sidecar_metadata::wire::lookup::{Lookup, LookupAnswer};
+use palisade_sidecar_metadata::wire::users::{OfferAnswer, UserTable, UserUpdate};
 use tokio::sync::watch;
 
 use super::context::NodeContext;
 use super::directory::state_file;
-use super::routing::{RETRY_PAUSE, ask_as, receive_as};
 use super::session::connect::ConnectError;
 use super::session::quorum_view::QuorumView;
+use super::session::voter_lookup::{RETRY_PAUSE, VoterLookup};
 
 const MAGIC: &[u8; 8] = b"PALUSER1";
 /// The format version of the file.
@@ -84,15 +84,15 @@ impl UserCopy {
         voter: &str,
         known: &mut UserTable,
     ) -> Result<(), ConnectError> {
-        let must_offer_again = offer(context, voter, known).await? == OfferAnswer::Retry;
-        let request = LookupV13::WatchUsers { known: known.version() };
-        let mut stream = ask_as(VERSION_13, context, voter, &request).await?;
+        let mut lookup = VoterLookup::open(context, voter).await?;
+        let must_offer_again = offer(&mut lookup, known).await? == OfferAnswer::Retry;
+        lookup.send(&Lookup::WatchUsers { known: known.version() }).await?;
         loop {
-            let newer: Option<UserTable> = receive_as(VERSION_13, &mut stream, SILENCE_MAX).await?;
+            let UserUpdate(newer) = lookup.receive(SILENCE_MAX).await?;
             if let Some(table) = newer {
                 self.users.send_replace(table.users.clone());
                 let path = context.config().data_directory.join(FILE_NAME);
-                let content = encode_as(VERSION, &table);
+                let content = state_file::encode(VERSION, &table);
                 let storing =
                     spawn_blocking(move || state_file::replace_private(&path, MAGIC, &content));
                 if let Err(error) = storing.await.unwrap_or_else(|error| Err(error.into())) {
@@ -112,25 +112,20 @@ impl UserCopy {
 }
 
 /// Offers the node's table, if it has one, to a voter that may have been recovered.
-async fn offer(
-    context: &NodeContext,
-    voter: &str,
-    table: &UserTable,
-) -> Result<OfferAnswer, ConnectError> {
+async fn offer(lookup: &mut VoterLookup, table: &UserTable) -> Result<OfferAnswer, WireError> {
     if *table == UserTable::default() {
         return Ok(OfferAnswer::Taken);
     }
-    for part in table.offers() {
-        let mut stream = match ask_as(VERSION_18, context, voter, &part).await {
-            // A voter of release 0.4.0 never pauses the users.
-            Err(ConnectError::Wire(WireError::Version { .. })) => {
-                return Ok(OfferAnswer::NotPaused);
-            }
-            asked => asked?,
-        };
-        match receive_as(VERSION_18, &mut stream, SILENCE_MAX).await? {
-            OfferAnswer::Taken => {}
-            answer => return Ok(answer),
+    for part in table.offers().into_iter().map(Lookup::OfferUsers) {
+        // A voter of release 0.4.0 never pauses the users.
+        if !lookup.supports(&part) {
+            return Ok(OfferAnswer::NotPaused);
+        }
+        lookup.send(&part).await?;
+        match lookup.receive(SILENCE_MAX).await? {
+            LookupAnswer::Offer(OfferAnswer::Taken) => {}
+            LookupAnswer::Offer(answer) => return Ok(answer),
+            _ => return Err(WireError::Unexpected { expected: "the answer to an offer" }),
         }
     }
     Ok(OfferAnswer::Taken)

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use palisade_sidecar_metadata::wire::data::DataError;
+use palisade_sidecar_metadata::wire::data::{DataError, Request};
 use palisade_sidecar_metadata::wire::hello::HelloRefusal;
 use palisade_sidecar_metadata::wire::session::PartitionKey;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::connection::{Answer, Outgoing, Submitted};
+use super::connection::{Answer, Submitted};
 use super::error::ClientError;
 use super::nodes::{KnownOwner, Nodes, Searched, closed};
 use super::retry::{self, Next, Repeat};
@@ -56,10 +56,10 @@ pub(super) struct Call<'c> {
 impl Call<'_> {
     /// Finds the owner and submits the request on its connection. The payload comes with the byte
     /// of its encoding.
-    pub(super) async fn send<'r>(
+    pub(super) async fn send(
         &mut self,
-        make: impl Fn(PartitionKey) -> Outgoing<'r>,
-        payload: (Bytes, u8),
+        make: impl Fn(PartitionKey) -> Request,
+        payload: Bytes,
     ) -> Result<Submitted, ClientError> {
         loop {
             let outcome = self.try_send(&make, payload.clone());
@@ -76,10 +76,10 @@ impl Call<'_> {
         }
     }
 
-    async fn try_send<'r>(
+    async fn try_send(
         &self,
-        make: impl Fn(PartitionKey) -> Outgoing<'r>,
-        payload: (Bytes, u8),
+        make: impl Fn(PartitionKey) -> Request,
+        payload: Bytes,
     ) -> Result<Submitted, ClientError> {
         let owner = match self.nodes.owner(self.stream, self.partition) {
             Some(owner) => owner,
@@ -98,8 +98,8 @@ impl Call<'_> {
             connected = connecting => connected?,
             () = async { self.owner_replaced(&owner.address).await } => return Err(closed()),
         };
-        let request = connection.adapt(make(owner.key));
-        if !connection.understands(&request, payload.1) {
+        let request = make(owner.key);
+        if !connection.supports(&request) {
             return Err(ClientError::NodeTooOld { address: owner.address });
         }
         connection.submit(&request, payload, slot).await.ok_or_else(closed)

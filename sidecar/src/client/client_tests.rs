@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use palisade_sidecar_metadata::wire::WIRE_VERSION;
+use palisade_sidecar_metadata::wire::NEWEST_VERSION;
 use palisade_sidecar_metadata::wire::data::{ReadAnswer, Request, Response, head, split};
 use palisade_sidecar_metadata::wire::frame::{DATA_FRAME_BYTES_MAX, read_frame, write_frame};
 use palisade_sidecar_metadata::wire::hello::{HelloAnswer, Welcome};
@@ -61,10 +61,12 @@ async fn serve_connection(
         let response = match request {
             Request::Hello(_) => {
                 let name = "n".to_owned();
-                let version = WIRE_VERSION;
+                let version = NEWEST_VERSION;
                 let welcome = Welcome { cluster: 1, name, node: 1, incarnation: 1, version };
                 Some(Response::Hello(HelloAnswer::Welcome(welcome)))
             }
+            Request::Attach { .. } => Some(Response::Attached { shards: 1 }),
+            Request::WatchNodes => None,
             request => answer(connection, request),
         };
         if let Some(response) = response {
@@ -87,7 +89,13 @@ fn appended(base_offset: u64) -> Response {
 
 fn nothing_read() -> Response {
     let watermarks = Watermarks::default();
-    Response::Read(ReadAnswer { batches: vec![], next_offset: 9, watermarks, metadata_age_ms: 0 })
+    Response::Read(ReadAnswer {
+        batches: vec![],
+        next_offset: 9,
+        watermarks,
+        metadata_age_ms: 0,
+        formats: vec![],
+    })
 }
 
 fn client_of(nodes: &[&str]) -> DataClient {
@@ -117,7 +125,7 @@ async fn client_fails_over_from_a_silent_owner() {
     });
     let _new = new.serve(move |_, request| match request {
         Request::Owners { .. } => Some(owned_by(&new_address, 2)),
-        Request::Read(_) => Some(nothing_read()),
+        Request::Read { .. } => Some(nothing_read()),
         _ => Some(appended(2)),
     });
     let options = AppendOptions::default();
@@ -162,6 +170,7 @@ async fn reader_fails_over_from_a_partitioned_owner() {
             next_offset: 5,
             watermarks: Watermarks::default(),
             metadata_age_ms: 60_000,
+            formats: vec![],
         })),
     });
     let _new = new.serve(move |_, request| match request {
@@ -369,7 +378,7 @@ async fn long_polls_are_spread_over_connections() {
     let seen = long_polls.clone();
     let _node = node.serve(move |connection, request| match request {
         Request::Owners { .. } => Some(owned_by(&address, 1)),
-        Request::Read(_) => {
+        Request::Read { .. } => {
             *seen.lock().unwrap().entry(connection).or_default() += 1;
             None
         }
@@ -504,7 +513,7 @@ async fn repairable_corruption_is_retried_and_other_corruption_fails_at_once() {
     };
     let _node = node.serve(move |_, request| match request {
         Request::Owners { .. } => Some(owned_by(&address, 1)),
-        Request::Read(read) => {
+        Request::Read { request: read, .. } => {
             let partition = read.partition.index;
             match (partition, counted[partition as usize].fetch_add(1, Ordering::Relaxed)) {
                 (0, 3..) => Some(nothing_read()),

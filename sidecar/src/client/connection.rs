@@ -14,24 +14,13 @@ use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::host::net::Socket;
 use palisade_sidecar_metadata::net::stream::Stream;
 use palisade_sidecar_metadata::security::Credentials;
-use palisade_sidecar_metadata::wire::consumers::{ConsumerCall, ConsumerRequest};
-use palisade_sidecar_metadata::wire::data::{Request, Response, head, head_as, split, split_as};
-use palisade_sidecar_metadata::wire::discovery::{FromClient, ToClient};
-use palisade_sidecar_metadata::wire::encoded::{
-    BatchFormat, Reply, RequestV11, ResponseV11, split_response,
-};
+use palisade_sidecar_metadata::wire::data::{Request, Response, UNTRACKED, head, split};
 use palisade_sidecar_metadata::wire::frame::{
     DATA_FRAME_BYTES_MAX, read_frame, within, write_frame,
 };
 use palisade_sidecar_metadata::wire::hello::{Hello, HelloAnswer};
-use palisade_sidecar_metadata::wire::reads::{RequestV14, ResponseV14};
-use palisade_sidecar_metadata::wire::session::PartitionKey;
-use palisade_sidecar_metadata::wire::transactions::RequestV17;
 use palisade_sidecar_metadata::wire::users::Login;
-use palisade_sidecar_metadata::wire::version::{
-    VERSION_10, VERSION_11, VERSION_12, VERSION_13, VERSION_14, VERSION_17, VERSION_18,
-};
-use palisade_sidecar_metadata::wire::{WireError, decode_as, encode_as};
+use palisade_sidecar_metadata::wire::{WireError, encode};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufWriter};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -58,8 +47,6 @@ const GIVE_UP_AFTER: Duration = Duration::from_secs(5);
 /// The interval of probes on a connection that must stay open. A node closes a connection after
 /// ten idle minutes.
 const KEEP_ALIVE_EVERY: Duration = Duration::from_mins(4);
-/// The request number for requests whose response is ignored.
-const UNTRACKED: u64 = 0;
 
 /// The in-flight limits of one connection.
 #[derive(Clone, Copy, Debug)]
@@ -86,24 +73,7 @@ pub(super) struct Connection {
 }
 
 /// A response and its payload.
-pub(super) type Answer = (Reply, Payload);
-
-/// A request of any wire version.
-#[derive(Debug)]
-pub(super) enum Outgoing<'a> {
-    Data(Request),
-    Consumer(ConsumerRequest<&'a ConsumerCall>),
-    V14(RequestV14<&'a ConsumerCall>),
-    /// It is boxed, so that other requests stay small.
-    V17(Box<RequestV17>),
-}
-
-/// The batches of a response.
-#[derive(Debug)]
-pub(super) struct Payload {
-    pub(super) bytes: Bytes,
-    pub(super) formats: Vec<BatchFormat>,
-}
+pub(super) type Answer = (Response, Bytes);
 
 /// A request that has been handed to the connection.
 #[derive(Debug)]
@@ -160,29 +130,24 @@ impl Connection {
             let mut reader = ActivityTracker::new(reader, table.clone());
             let writer = ActivityTracker::new(writer, table.clone());
             let mut writer = BufWriter::with_capacity(WRITE_BUFFER_BYTES, writer);
-            let answer = handshake(&mut reader, &mut writer, hello, credentials).await?;
-            let shards = match &answer {
-                HelloAnswer::Welcome(welcome) if welcome.version >= VERSION_11 => {
-                    attach(&mut reader, &mut writer, shard).await?.max(1)
-                }
-                _ => 1,
+            let welcome = match handshake(&mut reader, &mut writer, hello, credentials).await? {
+                HelloAnswer::Welcome(welcome) => welcome,
+                HelloAnswer::Refused(refusal) => return Ok(Err(refusal)),
             };
-            let may_watch =
-                matches!(&answer, HelloAnswer::Welcome(welcome) if welcome.speaks_v10());
-            if may_watch && listed.is_some() {
-                let watch = encode_as(VERSION_10, &FromClient::WatchNodes);
-                write_frame(&mut writer, &[watch.into()]).await?;
+            welcome.check_version()?;
+            let shards = attach(&mut reader, &mut writer, shard).await?.max(1);
+            if listed.is_some() {
+                write_frame(&mut writer, &[head(UNTRACKED, &Request::WatchNodes)]).await?;
                 writer.flush().await?;
             }
-            Ok((reader, writer, shards, answer))
+            Ok(Ok((reader, writer, shards, welcome.version)))
         };
         let (reader, writer, shards, version) = match within(connect_timeout, opening).await {
-            Ok((reader, writer, shards, HelloAnswer::Welcome(welcome))) => {
-                (reader, writer, shards, welcome.version)
-            }
-            Ok((.., HelloAnswer::Refused(refusal))) => {
+            Ok(Ok(opened)) => opened,
+            Ok(Err(refusal)) => {
                 return Err(ClientError::Refused { address: address.to_owned(), refusal });
             }
+            Err(WireError::PeerTooOld) => return Err(WireError::PeerTooOld.into()),
             Err(last) => return Err(ClientError::Unreachable { last: Arc::new(last) }),
         };
         let units_max = u32::try_from(limits.bytes_max / UNIT_BYTES).unwrap_or(u32::MAX).max(1);
@@ -215,48 +180,14 @@ impl Connection {
         self.table.lock().is_some()
     }
 
-    /// Returns the node's number of shards. An older node serves all partitions on one.
+    /// Returns the node's number of shards.
     pub(super) fn shards(&self) -> u32 {
         self.shards
     }
 
-    /// Replaces a request of version 14 with its predecessor, if the node is older.
-    pub(super) fn adapt<'r>(&self, request: Outgoing<'r>) -> Outgoing<'r> {
-        match request {
-            Outgoing::V14(newer) if self.version < VERSION_14 => match newer {
-                RequestV14::Bounds { partition, .. } => {
-                    Outgoing::Data(Request::Watermarks(partition))
-                }
-                RequestV14::Read { request, .. } => Outgoing::Data(Request::Read(request)),
-                request @ (RequestV14::ReadShared(_) | RequestV14::Transfer { .. }) => {
-                    Outgoing::V14(request)
-                }
-                RequestV14::WithOrigin { request, .. } => Outgoing::Consumer(request),
-            },
-            request => request,
-        }
-    }
-
-    /// Returns whether the node understands a request whose payload has this encoding.
-    pub(super) fn understands(&self, request: &Outgoing<'_>, encoding: u8) -> bool {
-        match request {
-            Outgoing::Data(_) => encoding == 0 || self.version >= VERSION_11,
-            Outgoing::Consumer(ConsumerRequest {
-                call: ConsumerCall::HasKafkaMembers { .. } | ConsumerCall::IsKafkaTopic,
-                ..
-            }) => self.version >= VERSION_18,
-            Outgoing::Consumer(request) | Outgoing::V14(RequestV14::WithOrigin { request, .. })
-                if matches!(request.call, ConsumerCall::Groups(call) if call.has_epochs()) =>
-            {
-                self.version >= VERSION_18
-            }
-            Outgoing::Consumer(_) => self.version >= VERSION_12,
-            Outgoing::V14(RequestV14::Transfer { transfer, .. }) => {
-                self.version >= transfer.version()
-            }
-            Outgoing::V14(_) => self.version >= VERSION_14,
-            Outgoing::V17(request) => self.version >= request.version(),
-        }
+    /// Returns whether the node's release has the request.
+    pub(super) fn supports(&self, request: &Request) -> bool {
+        self.version >= request.needed_version()
     }
 
     /// Reserves a slot for a long poll, or returns `None` if all slots are taken.
@@ -269,14 +200,11 @@ impl Connection {
     /// case nothing was sent.
     pub(super) async fn submit(
         &self,
-        request: &Outgoing<'_>,
-        (payload, encoding): (Bytes, u8),
+        request: &Request,
+        payload: Bytes,
         long_poll_slot: Option<OwnedSemaphorePermit>,
     ) -> Option<Submitted> {
-        let is_read = matches!(
-            request,
-            Outgoing::Data(Request::Read(_)) | Outgoing::V14(RequestV14::Read { .. })
-        );
+        let is_read = matches!(request, Request::Read { .. });
         // The node would refuse a read beyond its slots, and the retries would overload it.
         let read = match long_poll_slot {
             None if is_read => Some(self.reads.clone().acquire_owned().await.ok()?),
@@ -298,17 +226,8 @@ impl Connection {
         let address = self.address.clone();
         let table = self.table.clone();
         let submitted = Submitted { number, answer, address, table };
-        let parts = match request {
-            Outgoing::Consumer(request) => [head_as(VERSION_12, number, request), payload],
-            Outgoing::V14(request) => [head_as(VERSION_14, number, request), payload],
-            Outgoing::V17(request) => [head_as(VERSION_17, number, request), payload],
-            Outgoing::Data(request) if self.version >= VERSION_11 => {
-                [head_as(VERSION_11, number, &RequestV11::Data { request, encoding }), payload]
-            }
-            Outgoing::Data(request) => [head(number, request), payload],
-        };
         // The queue may be full of abandoned requests, so this can wait.
-        if self.outgoing.send(parts).await.is_err() {
+        if self.outgoing.send([head(number, request), payload]).await.is_err() {
             self.table.end();
             return None;
         }
@@ -407,7 +326,7 @@ async fn handshake(
 ) -> Result<HelloAnswer, WireError> {
     if let Some(token) = credentials.token() {
         let login = Login { token: token.expose().to_owned() };
-        write_frame(writer, &[encode_as(VERSION_13, &login).into()]).await?;
+        write_frame(writer, &[encode(&login).into()]).await?;
     }
     write_frame(writer, &[head(UNTRACKED, &Request::Hello(hello))]).await?;
     writer.flush().await?;
@@ -424,12 +343,11 @@ async fn attach(
     writer: &mut (impl AsyncWrite + Unpin),
     shard: u32,
 ) -> Result<u32, WireError> {
-    let request: RequestV11 = RequestV11::Attach { shard };
-    write_frame(writer, &[head_as(VERSION_11, UNTRACKED, &request)]).await?;
+    write_frame(writer, &[head(UNTRACKED, &Request::Attach { shard })]).await?;
     writer.flush().await?;
     let frame = read_frame(reader, DATA_FRAME_BYTES_MAX).await?.ok_or(WireError::Closed)?;
-    match split_response(frame)? {
-        (_, ResponseV11::Attached { shards }, _) => Ok(shards),
+    match split(frame)? {
+        (_, Response::Attached { shards }, _) => Ok(shards),
         _ => Err(WireError::Unexpected { expected: "the number of shards" }),
     }
 }
@@ -461,16 +379,19 @@ async fn read_answers(
 ) {
     let outcome = async {
         while let Some(frame) = frames.next().await? {
-            if let (Some(&VERSION_10), Some(listed)) = (frame.first(), &listed) {
-                let ToClient::Nodes(addresses) = decode_as(VERSION_10, &frame)?;
-                listed.add_advertised(addresses);
-                continue;
-            }
-            let (number, response, Payload { bytes, formats }) = split_answer(frame)?;
-            let is_large = bytes.len() >= LARGE_ANSWER_BYTES_MIN;
+            let (number, response, payload) = split(frame)?;
+            let is_large = payload.len() >= LARGE_ANSWER_BYTES_MIN;
+            let response = match response {
+                Response::Nodes(addresses) => {
+                    listed.iter().for_each(|listed| listed.add_advertised(addresses.clone()));
+                    continue;
+                }
+                Response::Rejected(error) => Response::Failed(error),
+                response => response,
+            };
             if let Some(sender) = table.take(number) {
                 // The send fails if the caller has dropped its future, which is fine.
-                drop(sender.send((response, Payload { bytes, formats })));
+                drop(sender.send((response, payload)));
             }
             if is_large {
                 // Let the caller verify the batches while they are in the CPU cache. If it then
@@ -484,33 +405,6 @@ async fn read_answers(
         tracing::debug!(%error, "a data connection ended while receiving");
     }
     table.end();
-}
-
-fn split_answer(frame: Bytes) -> Result<(u64, Reply, Payload), WireError> {
-    if frame.first() == Some(&VERSION_12) {
-        let (number, response, bytes) = split_as(VERSION_12, frame)?;
-        return Ok((number, Reply::Consumer(response), Payload { bytes, formats: Vec::new() }));
-    }
-    if frame.first() == Some(&VERSION_14) {
-        let (number, response, bytes) = split_as(VERSION_14, frame)?;
-        let reply = match response {
-            ResponseV14::Bounds(bounds) => Reply::Bounds(bounds),
-            ResponseV14::Exported(marks) => Reply::Exported(marks),
-            ResponseV14::Cut(answer) => Reply::Cut(answer),
-            ResponseV14::Shared(parts) => Reply::Shared(parts),
-        };
-        return Ok((number, reply, Payload { bytes, formats: Vec::new() }));
-    }
-    if frame.first() == Some(&VERSION_17) {
-        let (number, response, bytes) = split_as(VERSION_17, frame)?;
-        return Ok((number, Reply::Transaction(response), Payload { bytes, formats: Vec::new() }));
-    }
-    match split_response(frame)? {
-        (number, ResponseV11::Data { response, formats }, bytes) => {
-            Ok((number, response.into(), Payload { bytes, formats }))
-        }
-        _ => Err(WireError::Unexpected { expected: "a response" }),
-    }
 }
 
 /// Distinguishes a dead node from one that has nothing to send yet, as during a long poll.
@@ -541,9 +435,8 @@ async fn keep_alive(outgoing: mpsc::Sender<[Bytes; 2]>) {
     }
 }
 
-/// Returns a request that the node refuses at once, because no stream has this id.
 fn probe() -> [Bytes; 2] {
-    [head(UNTRACKED, &Request::Watermarks(PartitionKey { stream: 0, index: 0 })), Bytes::new()]
+    [head(UNTRACKED, &Request::Ping), Bytes::new()]
 }
 
 #[cfg(test)]

@@ -13,16 +13,15 @@ use palisade_sidecar_metadata::wire::data::{
     AppendRequest, Appended, DataError, Durability, Producer, ReadAnswer, ReadRequest, Request,
     Response, Watermarks,
 };
-use palisade_sidecar_metadata::wire::encoded::{BatchFormat, Reply};
-use palisade_sidecar_metadata::wire::reads::{Bounds, Guarantee, Origin, RequestV14};
+use palisade_sidecar_metadata::wire::reads::{Bounds, Guarantee, Origin};
 use palisade_sidecar_metadata::wire::records::{ReceivedBatch, RecordBatch};
 use palisade_sidecar_metadata::wire::session::{PartitionKey, StreamOwners};
-use palisade_sidecar_metadata::wire::transactions::{Claim, ParticipantCall, RequestV17};
+use palisade_sidecar_metadata::wire::transactions::{Claim, ParticipantCall, TransactionRequest};
 use tokio::time::Instant;
 
 use super::call::{Call, find_stream};
 use super::config::DataClientConfig;
-use super::connection::{Answer, Outgoing, Submitted};
+use super::connection::{Answer, Submitted};
 use super::error::ClientError;
 use super::nodes::Nodes;
 use super::owners::KnownStream;
@@ -256,7 +255,7 @@ impl DataClient {
     ) -> Result<PendingAppend, ClientError> {
         let mut call = self.call(stream, partition, options.repeat(), Duration::ZERO, started);
         let make = |key| self.append_request(key, &batch, options);
-        let submitted = call.send(make, payload_of(&batch)).await;
+        let submitted = call.send(make, batch.payload().clone()).await;
         let submitted = submitted.map_err(|error| unknown.clone().unwrap_or(error))?;
         Ok(PendingAppend {
             client: self.clone(),
@@ -317,14 +316,14 @@ impl DataClient {
                 let left = until.saturating_duration_since(Instant::now());
                 let wait_ms = u32::try_from(left.as_millis()).unwrap_or(u32::MAX);
                 let request = ReadRequest { partition, from, bytes_max, wait_ms };
-                Outgoing::V14(RequestV14::Read { request, guarantee })
+                Request::Read { request, guarantee }
             };
             let (answer, payload) = match self.ask_replica(stream, partition, make, wait).await? {
-                (Reply::Data(Response::Read(answer)), payload) => (answer, payload),
-                (Reply::Bounds(bounds), _) => return Ok(Fetched::OtherEpoch(bounds)),
+                (Response::Read(answer), payload) => (answer, payload),
+                (Response::Bounds(bounds), _) => return Ok(Fetched::OtherEpoch(bounds)),
                 _ => return Err(unexpected("a read answer")),
             };
-            let outcome = ReadOutcome::decode(&answer, &payload.formats, payload.bytes)?;
+            let outcome = ReadOutcome::decode(&answer, payload)?;
             let is_idle = outcome.batches.is_empty() && !wait.is_zero();
             if is_idle && outcome.metadata_age > OUT_OF_TOUCH_AFTER {
                 // The lookup runs during the next long poll. The read after that goes to the owner
@@ -378,7 +377,7 @@ impl DataClient {
         partition: u32,
     ) -> BoxFuture<'a, Result<Watermarks, ClientError>> {
         Box::pin(async move {
-            let make = |partition| Outgoing::V14(RequestV14::Bounds { partition, is_stale: true });
+            let make = |partition| Request::Bounds { partition, is_stale: true };
             Ok(bounds_of(self.ask(stream, partition, make, Duration::ZERO).await?.0)?.watermarks)
         })
     }
@@ -392,7 +391,7 @@ impl DataClient {
     ) -> BoxFuture<'a, Result<Bounds, ClientError>> {
         Box::pin(async move {
             let is_stale = self.stale.is_some();
-            let make = |partition| Outgoing::V14(RequestV14::Bounds { partition, is_stale });
+            let make = |partition| Request::Bounds { partition, is_stale };
             bounds_of(self.ask_replica(stream, partition, make, Duration::ZERO).await?.0)
         })
     }
@@ -574,19 +573,21 @@ impl DataClient {
     ) -> BoxFuture<'a, Result<(ConsumerResponse, Bytes), ClientError>> {
         Box::pin(async move {
             let make = |partition| {
-                let request = ConsumerRequest { partition, call };
+                let request = || ConsumerRequest { partition, call: call.clone() };
                 if let (Some(claim), ConsumerCall::Groups(call)) = (&self.claim, call) {
                     let claim = Claim::clone(claim);
                     let store = ParticipantCall::Store { claim, origin, call: call.clone() };
-                    Outgoing::V17(Box::new(RequestV17::Participant(partition, store)))
+                    Request::Transaction(Box::new(TransactionRequest::Participant(
+                        partition, store,
+                    )))
                 } else if origin == Origin::default() {
-                    Outgoing::Consumer(request)
+                    Request::Consumer(request())
                 } else {
-                    Outgoing::V14(RequestV14::WithOrigin { origin, request })
+                    Request::ConsumerWithOrigin { origin, request: request() }
                 }
             };
             match self.ask(stream, partition, make, wait).await? {
-                (Reply::Consumer(response), payload) => Ok((response, payload.bytes)),
+                (Response::Consumer(response), payload) => Ok((response, payload)),
                 _ => Err(unexpected("the result of a consumer's call")),
             }
         })
@@ -606,7 +607,7 @@ impl DataClient {
         partition: PartitionKey,
         batch: &RecordBatch,
         options: AppendOptions,
-    ) -> Outgoing<'static> {
+    ) -> Request {
         let request = AppendRequest {
             partition,
             records: batch.records(),
@@ -616,13 +617,13 @@ impl DataClient {
             client_time_us: options.client_time_us,
             producer: options.producer,
             is_first_try: options.is_first_try,
+            encoding: batch.encoding().to_byte(),
         };
         match &self.claim {
-            None => Outgoing::Data(Request::Append(request)),
+            None => Request::Append(request),
             Some(claim) => {
                 let claim = Claim::clone(claim);
-                let encoding = batch.encoding().to_byte();
-                Outgoing::V17(Box::new(RequestV17::Append { claim, request, encoding }))
+                Request::Transaction(Box::new(TransactionRequest::Append { claim, request }))
             }
         }
     }
@@ -651,17 +652,17 @@ impl DataClient {
     }
 
     /// Like [`ask`](Self::ask), but a client with stale reads first tries any replica.
-    async fn ask_replica<'r>(
+    async fn ask_replica(
         &self,
         stream: &str,
         index: u32,
-        make: impl Fn(PartitionKey) -> Outgoing<'r>,
+        make: impl Fn(PartitionKey) -> Request,
         wait: Duration,
     ) -> Result<Answer, ClientError> {
         if let Some(replicas) = &self.stale {
             let key = PartitionKey { stream: Box::pin(self.known_stream_id(stream)).await?, index };
             match Box::pin(replicas.ask(&self.nodes, key, make(key), wait)).await {
-                Some((Reply::Data(Response::Failed(error)), _)) => return Err(error.into()),
+                Some((Response::Failed(error), _)) => return Err(error.into()),
                 Some(answer) => return Ok(answer),
                 None => {}
             }
@@ -670,22 +671,22 @@ impl DataClient {
     }
 
     /// Sends an idempotent request, with retries, and returns its response.
-    async fn ask<'r>(
+    async fn ask(
         &self,
         stream: &str,
         partition: u32,
-        make: impl Fn(PartitionKey) -> Outgoing<'r>,
+        make: impl Fn(PartitionKey) -> Request,
         wait: Duration,
     ) -> Result<Answer, ClientError> {
         self.ask_with(stream, partition, make, Bytes::new(), wait).await
     }
 
     /// Like [`ask`](Self::ask), for a request with a payload.
-    pub(super) async fn ask_with<'r>(
+    pub(super) async fn ask_with(
         &self,
         stream: &str,
         partition: u32,
-        make: impl Fn(PartitionKey) -> Outgoing<'r>,
+        make: impl Fn(PartitionKey) -> Request,
         payload: Bytes,
         wait: Duration,
     ) -> Result<Answer, ClientError> {
@@ -693,10 +694,10 @@ impl DataClient {
         let mut obstacle = None;
         loop {
             let again = async {
-                let submitted = call.send(&make, (payload.clone(), 0)).await?;
+                let submitted = call.send(&make, payload.clone()).await?;
                 let sent = Instant::now();
                 let last = match call.answer(submitted).await {
-                    Ok((Reply::Data(Response::Failed(error)), _)) => ClientError::Data(error),
+                    Ok((Response::Failed(error), _)) => ClientError::Data(error),
                     Ok(answer) => return Ok(Some(answer)),
                     Err(error) => error,
                 };
@@ -733,12 +734,8 @@ impl DataClient {
 }
 
 impl ReadOutcome {
-    pub(super) fn decode(
-        answer: &ReadAnswer,
-        formats: &[BatchFormat],
-        payload: Bytes,
-    ) -> Result<ReadOutcome, WireError> {
-        let batches = ReceivedBatch::cut_encoded(&answer.batches, formats, payload)?;
+    pub(super) fn decode(answer: &ReadAnswer, payload: Bytes) -> Result<ReadOutcome, WireError> {
+        let batches = ReceivedBatch::cut(&answer.batches, &answer.formats, payload)?;
         let left_out = answer.batches.get(batches.len());
         Ok(ReadOutcome {
             batches,
@@ -797,7 +794,7 @@ impl PendingAppend {
                 let again = async {
                     call.recover(last).await?;
                     let make = |key| client.append_request(key, &batch, options);
-                    call.send(make, payload_of(&batch)).await
+                    call.send(make, batch.payload().clone()).await
                 };
                 let submitted = match again.await {
                     Ok(submitted) => submitted,
@@ -819,24 +816,17 @@ impl PendingAppend {
 
 fn acknowledgement(answer: Result<Answer, ClientError>) -> Result<Appended, ClientError> {
     match answer?.0 {
-        Reply::Data(Response::Appended(appended)) => Ok(appended),
-        Reply::Data(Response::Failed(error)) => Err(error.into()),
+        Response::Appended(appended) => Ok(appended),
+        Response::Failed(error) => Err(error.into()),
         _ => Err(unexpected("an acknowledgement")),
     }
 }
 
-pub(super) fn bounds_of(reply: Reply) -> Result<Bounds, ClientError> {
-    match reply {
-        Reply::Bounds(bounds) => Ok(bounds),
-        Reply::Data(Response::Watermarks(watermarks)) => {
-            Ok(Bounds { watermarks, ..Bounds::default() })
-        }
+pub(super) fn bounds_of(response: Response) -> Result<Bounds, ClientError> {
+    match response {
+        Response::Bounds(bounds) => Ok(bounds),
         _ => Err(unexpected("watermarks")),
     }
-}
-
-fn payload_of(batch: &RecordBatch) -> (Bytes, u8) {
-    (batch.payload().clone(), batch.encoding().to_byte())
 }
 
 pub(super) fn unexpected(expected: &'static str) -> ClientError {

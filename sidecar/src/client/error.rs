@@ -81,10 +81,7 @@ pub enum ClientError {
     #[error(transparent)]
     Batch(#[from] BatchError),
     /// The owner runs a release that stores only plain batches. Nothing was sent.
-    #[error(
-        "{address} is too old for keys, headers, compression, opaque batches, queues, \
-         consumer groups or transactions; upgrade it"
-    )]
+    #[error("{address} runs an earlier release, which lacks this call; upgrade it")]
     NodeTooOld {
         /// The owner's address.
         address: String,

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use palisade_sidecar_metadata::wire::discovery::ADVERTISED_NODES_MAX;
+use palisade_sidecar_metadata::wire::data::ADVERTISED_NODES_MAX;
 use tokio::time::Instant;
 
 use crate::admin::AdminClient;

@@ -12,14 +12,13 @@ use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::security::Credentials;
 use palisade_sidecar_metadata::wire::WireError;
 use palisade_sidecar_metadata::wire::data::{DataError, Request, Response};
-use palisade_sidecar_metadata::wire::encoded::Reply;
 use palisade_sidecar_metadata::wire::hello::Hello;
 use palisade_sidecar_metadata::wire::session::{PartitionKey, StreamOwners};
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 use tokio::time::timeout;
 
 use super::config::DataClientConfig;
-use super::connection::{Connection, Limits, Outgoing};
+use super::connection::{Connection, Limits};
 use super::error::ClientError;
 use super::node_list::NodeList;
 use super::owners::{KnownStream, STREAMS_MAX};
@@ -328,15 +327,15 @@ impl Nodes {
         Box::pin(async move {
             // This key belongs to the first shard.
             let connection = self.connection(address, PartitionKey { stream: 0, index: 0 }).await?;
-            let request = Outgoing::Data(Request::Owners { stream: stream.to_owned() });
-            let submitted = connection.submit(&request, (Bytes::new(), 0), None).await;
+            let request = Request::Owners { stream: stream.to_owned() };
+            let submitted = connection.submit(&request, Bytes::new(), None).await;
             let mut submitted = submitted.ok_or_else(closed)?;
             match timeout(self.config.connect_wait, submitted.answer()).await {
-                Ok(Ok((Reply::Data(Response::Owners(owners)), _))) => Ok(owners),
-                Ok(Ok((Reply::Data(Response::Failed(DataError::UnknownStream { .. })), _))) => {
+                Ok(Ok((Response::Owners(owners), _))) => Ok(owners),
+                Ok(Ok((Response::Failed(DataError::UnknownStream { .. }), _))) => {
                     Err(ClientError::UnknownStream { stream: stream.to_owned() })
                 }
-                Ok(Ok((Reply::Data(Response::Failed(error)), _))) => Err(error.into()),
+                Ok(Ok((Response::Failed(error), _))) => Err(error.into()),
                 Ok(Ok(_)) => Err(WireError::Unexpected { expected: "owners" }.into()),
                 Ok(Err(error)) => Err(error),
                 Err(_elapsed) => Err(submitted.unknown()),

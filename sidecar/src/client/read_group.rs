@@ -9,15 +9,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use palisade_sidecar_metadata::host::HashMap;
-use palisade_sidecar_metadata::wire::data::Response;
-use palisade_sidecar_metadata::wire::encoded::Reply;
-use palisade_sidecar_metadata::wire::reads::{RequestV14, SharedPart, SharedRead, SharedStart};
+use palisade_sidecar_metadata::wire::data::{Request, Response};
+use palisade_sidecar_metadata::wire::reads::{SharedPart, SharedRead, SharedStart};
 use palisade_sidecar_metadata::wire::records::ReceivedBatch;
 use palisade_sidecar_metadata::wire::session::PartitionKey;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::timeout;
 
-use super::connection::{Connection, Outgoing};
+use super::connection::Connection;
 use super::data_client::{ReadOutcome, unexpected};
 use super::error::ClientError;
 use super::nodes::{KnownOwner, Nodes, closed};
@@ -127,10 +126,7 @@ impl NodeFeed {
                 changes: self.changes.drain().collect(),
                 wait_ms,
             };
-            let request = Outgoing::V14(RequestV14::ReadShared(read));
-            if !connection.understands(&request, 0) {
-                return Err(ClientError::NodeTooOld { address: address.to_owned() });
-            }
+            let request = Request::ReadShared(read);
             let (parts, mut payload) = ask(&connection, &request).await?;
             for part in parts {
                 self.deliver(part, &mut payload).await?;
@@ -161,14 +157,11 @@ impl NodeFeed {
         SharedPart { index, answer }: SharedPart,
         payload: &mut Bytes,
     ) -> Result<(), ClientError> {
-        if let Some((answer, formats)) = answer {
+        if let Some(answer) = answer {
             let bytes =
                 answer.batches.iter().map(|head| head.payload_bytes).fold(0, u32::saturating_add);
-            let outcome = ReadOutcome::decode(
-                &answer,
-                &formats,
-                payload.split_to(payload.len().min(bytes as usize)),
-            )?;
+            let outcome =
+                ReadOutcome::decode(&answer, payload.split_to(payload.len().min(bytes as usize)))?;
             // The subscription would continue behind the batches that were not decoded.
             let is_whole = outcome.next_offset == answer.next_offset;
             let decoded: usize = outcome.batches.iter().map(ReceivedBatch::decoded_bytes).sum();
@@ -188,17 +181,16 @@ impl NodeFeed {
 
 async fn ask(
     connection: &Connection,
-    request: &Outgoing<'_>,
+    request: &Request,
 ) -> Result<(Vec<SharedPart>, Bytes), ClientError> {
-    let mut submitted =
-        connection.submit(request, (Bytes::new(), 0), None).await.ok_or_else(closed)?;
+    let mut submitted = connection.submit(request, Bytes::new(), None).await.ok_or_else(closed)?;
     while !submitted.is_node_silent() {
         if let Ok(answer) =
             timeout(Duration::from_millis(WAIT_MS_MAX.into()), submitted.answer()).await
         {
             return match answer? {
-                (Reply::Shared(parts), payload) => Ok((parts, payload.bytes)),
-                (Reply::Data(Response::Failed(error)), _) => Err(error.into()),
+                (Response::Shared(parts), payload) => Ok((parts, payload)),
+                (Response::Failed(error), _) => Err(error.into()),
                 _ => Err(unexpected("the batches of a subscription")),
             };
         }

@@ -6,13 +6,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::stream::{self, StreamExt};
 use palisade_sidecar_metadata::host::HashMap;
-use palisade_sidecar_metadata::wire::data::{DataError, Response};
-use palisade_sidecar_metadata::wire::encoded::Reply;
-use palisade_sidecar_metadata::wire::reads::RequestV14;
+use palisade_sidecar_metadata::wire::data::{DataError, Request, Response};
 use palisade_sidecar_metadata::wire::session::PartitionKey;
 use tokio::time::timeout;
 
-use super::connection::{Answer, Outgoing};
+use super::connection::Answer;
 use super::data_client::bounds_of;
 use super::nodes::Nodes;
 
@@ -32,10 +30,10 @@ impl StaleReplicas {
         &self,
         nodes: &Nodes,
         key: PartitionKey,
-        request: Outgoing<'_>,
+        request: Request,
         wait: Duration,
     ) -> Option<Answer> {
-        let is_query = matches!(request, Outgoing::V14(RequestV14::Bounds { .. }));
+        let is_query = matches!(request, Request::Bounds { .. });
         let chosen = self.choices().remove(&key).filter(|_| !is_query);
         let address = match chosen {
             Some(address) => address,
@@ -57,7 +55,7 @@ impl StaleReplicas {
 
 async fn most_advanced(nodes: &Nodes, partition: PartitionKey) -> Option<String> {
     let ask = |address: String| async move {
-        let query = Outgoing::V14(RequestV14::Bounds { partition, is_stale: true });
+        let query = Request::Bounds { partition, is_stale: true };
         let answer = ask_at(nodes, &address, partition, query, nodes.config.connect_wait).await?;
         let bounds = bounds_of(answer.0).ok()?;
         // A replica that an unclean election has left behind may be the longest.
@@ -73,20 +71,19 @@ async fn ask_at(
     nodes: &Nodes,
     address: &str,
     key: PartitionKey,
-    request: Outgoing<'_>,
+    request: Request,
     within: Duration,
 ) -> Option<Answer> {
     let asking = async {
         let connection = nodes.connection(address, key).await.ok()?;
-        let request = connection.adapt(request);
         loop {
-            let mut submitted = connection.submit(&request, (Bytes::new(), 0), None).await?;
+            let mut submitted = connection.submit(&request, Bytes::new(), None).await?;
             let answer = submitted.answer().await.ok()?;
             match answer.0 {
-                Reply::Data(Response::Failed(DataError::Busy { retry_after_ms })) => {
+                Response::Failed(DataError::Busy { retry_after_ms }) => {
                     tokio::time::sleep(Duration::from_millis(retry_after_ms)).await;
                 }
-                Reply::Data(Response::Failed(DataError::NotOwner | DataError::Stopping)) => {
+                Response::Failed(DataError::NotOwner | DataError::Stopping) => {
                     return None;
                 }
                 _ => return Some(answer),

@@ -11,16 +11,14 @@ use futures_util::future::BoxFuture;
 use palisade_engine::transactions::{Decision, Session, TransactionId};
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::state::{StreamRole, TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM};
-use palisade_sidecar_metadata::wire::data::{DataError, Response};
-use palisade_sidecar_metadata::wire::encoded::Reply;
+use palisade_sidecar_metadata::wire::data::{DataError, Request, Response};
 use palisade_sidecar_metadata::wire::session::PartitionKey;
 use palisade_sidecar_metadata::wire::transactions::{
-    Claim, CoordinatorCall, Ended, Fate, JoinedPartition, LISTED_MAX, ParticipantCall, RequestV17,
-    ResponseV17, TransactionSummary,
+    Claim, CoordinatorCall, Ended, Fate, JoinedPartition, LISTED_MAX, ParticipantCall,
+    TransactionRequest, TransactionResponse, TransactionSummary,
 };
 use tokio::time::{Instant, timeout};
 
-use super::connection::Outgoing;
 use super::data_client::{partition_of, unexpected};
 use super::nodes::closed;
 use super::retry::{Repeat, may_have_executed};
@@ -64,7 +62,8 @@ impl TransactionCalls {
         let mut next = Some(String::new());
         while let Some(after) = next {
             let list = CoordinatorCall::List { after };
-            let ResponseV17::Listed(page) = self.ask_coordinator(partition, list).await? else {
+            let TransactionResponse::Listed(page) = self.ask_coordinator(partition, list).await?
+            else {
                 return Err(unexpected("transactions"));
             };
             next = page.get(LISTED_MAX - 1).map(|last| last.id.clone());
@@ -78,7 +77,7 @@ impl TransactionCalls {
         let transaction = (listed.producer, listed.number);
         let abort = CoordinatorCall::Abort { name: listed.id.clone(), transaction };
         match self.ask_coordinator(Self::partition_of(&listed.id), abort).await? {
-            ResponseV17::Fate(fate) => Ok(fate),
+            TransactionResponse::Fate(fate) => Ok(fate),
             _ => Err(unexpected("a decision")),
         }
     }
@@ -96,9 +95,12 @@ impl TransactionCalls {
         stream: &str,
         partition: u32,
     ) -> Result<Vec<(TransactionId, u64)>, ClientError> {
-        let ask =
-            self.ask(stream, partition, |key| RequestV17::Participant(key, ParticipantCall::Open));
-        let ResponseV17::Open(open) = ask.await? else { return Err(unexpected("transactions")) };
+        let ask = self.ask(stream, partition, |key| {
+            TransactionRequest::Participant(key, ParticipantCall::Open)
+        });
+        let TransactionResponse::Open(open) = ask.await? else {
+            return Err(unexpected("transactions"));
+        };
         let convert = |(producer, number, first)| (TransactionId::new(producer, number), first);
         Ok(open.into_iter().map(convert).collect())
     }
@@ -140,7 +142,7 @@ impl TransactionCalls {
         id: TransactionId,
         decision: Decision,
     ) -> Result<(), ClientError> {
-        let end = move |_| RequestV17::Participant(key, ParticipantCall::end(id, decision));
+        let end = move |_| TransactionRequest::Participant(key, ParticipantCall::end(id, decision));
         self.ask(stream, key.index, end).await.map(drop)
     }
 
@@ -149,10 +151,11 @@ impl TransactionCalls {
         storage: &str,
         group: &str,
     ) -> Result<Vec<u32>, ClientError> {
-        let pending =
-            |key| RequestV17::Participant(key, ParticipantCall::Pending { group: group.into() });
+        let pending = |key| {
+            TransactionRequest::Participant(key, ParticipantCall::Pending { group: group.into() })
+        };
         match self.ask(storage, 0, pending).await? {
-            ResponseV17::Pending(partitions) => Ok(partitions),
+            TransactionResponse::Pending(partitions) => Ok(partitions),
             _ => Err(unexpected("partitions")),
         }
     }
@@ -172,7 +175,7 @@ impl TransactionCalls {
         }
         let start = CoordinatorCall::Start { name: name.to_owned(), timeout_ms: millis(timeout) };
         match self.ask_coordinator(Self::partition_of(name), start).await? {
-            ResponseV17::Started { producer, epoch } => Ok(Session::new(producer, epoch)),
+            TransactionResponse::Started { producer, epoch } => Ok(Session::new(producer, epoch)),
             _ => Err(unexpected("a producer id")),
         }
     }
@@ -185,7 +188,7 @@ impl TransactionCalls {
         let partition = Self::partition_of(&claim.name);
         match self.ask_coordinator(partition, CoordinatorCall::Join { claim, participants }).await?
         {
-            ResponseV17::Joined { number } => Ok(number),
+            TransactionResponse::Joined { number } => Ok(number),
             _ => Err(unexpected("a transaction's number")),
         }
     }
@@ -202,7 +205,9 @@ impl TransactionCalls {
         Box::pin(async move {
             let partition = Self::partition_of(&claim.name);
             let end = CoordinatorCall::End { claim, commits };
-            let make = |key| Outgoing::V17(Box::new(RequestV17::Coordinator(key, end.clone())));
+            let make = |key| {
+                Request::Transaction(Box::new(TransactionRequest::Coordinator(key, end.clone())))
+            };
             let mut call = self.0.call(
                 TRANSACTIONS_STREAM,
                 partition,
@@ -213,15 +218,15 @@ impl TransactionCalls {
             let mut decided = None;
             let mut is_unknown = false;
             let error = loop {
-                let submitted = match call.send(make, (Bytes::new(), 0)).await {
+                let submitted = match call.send(make, Bytes::new()).await {
                     Ok(submitted) => submitted,
                     Err(error) => break error,
                 };
                 let last = match call.answer(submitted).await.and_then(|it| response_of(it.0)) {
-                    Ok(ResponseV17::Ended(ended)) if ended.unfinished.is_none() => {
+                    Ok(TransactionResponse::Ended(ended)) if ended.unfinished.is_none() => {
                         return Ok(ended);
                     }
-                    Ok(ResponseV17::Ended(ended)) => {
+                    Ok(TransactionResponse::Ended(ended)) => {
                         decided = Some(ended);
                         DataError::Busy { retry_after_ms: 50 }.into()
                     }
@@ -248,11 +253,8 @@ impl TransactionCalls {
         let ask = async |address: String| {
             let connection =
                 nodes.connection(&address, PartitionKey { stream: 0, index: 0 }).await?;
-            let request = Outgoing::V17(Box::new(RequestV17::CreateCoordinators));
-            if !connection.understands(&request, 0) {
-                return Err(ClientError::NodeTooOld { address });
-            }
-            let submitted = connection.submit(&request, (Bytes::new(), 0), None).await;
+            let request = Request::Transaction(Box::new(TransactionRequest::CreateCoordinators));
+            let submitted = connection.submit(&request, Bytes::new(), None).await;
             let mut submitted = submitted.ok_or_else(closed)?;
             match timeout(nodes.config.deadline, submitted.answer()).await {
                 Ok(answer) => response_of(answer?.0).map(drop),
@@ -279,17 +281,19 @@ impl TransactionCalls {
         &self,
         partition: u32,
         call: CoordinatorCall,
-    ) -> Result<ResponseV17, ClientError> {
-        self.ask(TRANSACTIONS_STREAM, partition, |key| RequestV17::Coordinator(key, call.clone()))
-            .await
+    ) -> Result<TransactionResponse, ClientError> {
+        self.ask(TRANSACTIONS_STREAM, partition, |key| {
+            TransactionRequest::Coordinator(key, call.clone())
+        })
+        .await
     }
 
     async fn ask(
         &self,
         stream: &str,
         partition: u32,
-        make: impl Fn(PartitionKey) -> RequestV17 + Send + Sync,
-    ) -> Result<ResponseV17, ClientError> {
+        make: impl Fn(PartitionKey) -> TransactionRequest + Send + Sync,
+    ) -> Result<TransactionResponse, ClientError> {
         self.ask_boxed(stream, partition, &make).await
     }
 
@@ -298,10 +302,10 @@ impl TransactionCalls {
         &'a self,
         stream: &'a str,
         partition: u32,
-        make: &'a (dyn Fn(PartitionKey) -> RequestV17 + Send + Sync),
-    ) -> BoxFuture<'a, Result<ResponseV17, ClientError>> {
+        make: &'a (dyn Fn(PartitionKey) -> TransactionRequest + Send + Sync),
+    ) -> BoxFuture<'a, Result<TransactionResponse, ClientError>> {
         Box::pin(async move {
-            let make = |key| Outgoing::V17(Box::new(make(key)));
+            let make = |key| Request::Transaction(Box::new(make(key)));
             response_of(
                 self.0.ask_with(stream, partition, make, Bytes::new(), Duration::ZERO).await?.0,
             )
@@ -309,10 +313,10 @@ impl TransactionCalls {
     }
 }
 
-fn response_of(reply: Reply) -> Result<ResponseV17, ClientError> {
-    match reply {
-        Reply::Transaction(response) => Ok(response),
-        Reply::Data(Response::Failed(error)) => Err(error.into()),
+fn response_of(response: Response) -> Result<TransactionResponse, ClientError> {
+    match response {
+        Response::Transaction(response) => Ok(response),
+        Response::Failed(error) => Err(error.into()),
         _ => Err(unexpected("the result of a call on a transaction")),
     }
 }

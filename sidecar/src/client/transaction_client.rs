@@ -84,7 +84,7 @@ impl TransactionClient {
     /// - [`DataError::Invalid`]: the id is empty, or has more than 1,000 bytes.
     /// - [`DataError::Denied`]: the user may produce to no stream, or another user has the id.
     /// - [`DataError::TransactionsNotCreated`]: this is the cluster's first transactional producer,
-    ///   and the voters have no majority, or some node runs an earlier release.
+    ///   and the voters have no majority.
     /// - [`DataError::TransactionUnfinished`]: a partition of the id's last transaction is down.
     /// - Another [`ClientError`] if no coordinator answered in time.
     pub async fn start(client: DataClient, name: &str) -> Result<TransactionClient, ClientError> {

@@ -8,11 +8,11 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use palisade_engine::LogBounds;
 use palisade_engine::transfer::{Exported, Held, split};
-use palisade_sidecar_metadata::wire::encoded::Reply;
-use palisade_sidecar_metadata::wire::reads::{CutAnswer, RequestV14, Transfer};
+use palisade_sidecar_metadata::wire::data::{Request, Response};
+use palisade_sidecar_metadata::wire::reads::{CutAnswer, Transfer};
 use palisade_sidecar_metadata::wire::session::PartitionKey;
 
-use super::connection::{Answer, Outgoing};
+use super::connection::Answer;
 use super::data_client::{bounds_of, unexpected};
 use super::{ClientError, DataClient};
 
@@ -38,7 +38,7 @@ impl TransferClient {
 
     pub async fn stable_offset(&self) -> Result<Option<u64>, ClientError> {
         match self.call(Transfer::StableOffset, Bytes::new()).await?.0 {
-            Reply::Cut(CutAnswer::StableOffset(offset)) => Ok(offset),
+            Response::Cut(CutAnswer::StableOffset(offset)) => Ok(offset),
             _ => Err(unexpected("a stable offset")),
         }
     }
@@ -47,7 +47,7 @@ impl TransferClient {
     pub async fn hold_commits(&self, length: Duration) -> Result<Held, ClientError> {
         let length_ms = length.as_millis().try_into().unwrap_or(u32::MAX);
         match self.call(Transfer::HoldCommits { length_ms }, Bytes::new()).await?.0 {
-            Reply::Cut(CutAnswer::Held { mark, unfinished }) => Ok(Held { mark, unfinished }),
+            Response::Cut(CutAnswer::Held { mark, unfinished }) => Ok(Held { mark, unfinished }),
             _ => Err(unexpected("the state of a coordinator")),
         }
     }
@@ -61,9 +61,9 @@ impl TransferClient {
     }
 
     async fn read(&self, export: Transfer) -> Result<Exported, ClientError> {
-        let (reply, payload) = self.call(export, Bytes::new()).await?;
-        match (reply, split(payload.bytes)) {
-            (Reply::Exported([purged, cleaned, horizon]), Ok(batches)) => {
+        let (response, payload) = self.call(export, Bytes::new()).await?;
+        match (response, split(payload)) {
+            (Response::Exported([purged, cleaned, horizon]), Ok(batches)) => {
                 Ok(Exported { batches, purged, cleaned, horizon })
             }
             _ => Err(unexpected("intact batches")),
@@ -82,7 +82,7 @@ impl TransferClient {
     ) -> BoxFuture<'_, Result<Answer, ClientError>> {
         let make = move |mut partition: PartitionKey| {
             partition.stream = self.stream_id;
-            Outgoing::V14(RequestV14::Transfer { partition, transfer })
+            Request::Transfer { partition, transfer }
         };
         Box::pin(self.client.ask_with(&self.stream, self.partition, make, payload, Duration::ZERO))
     }

@@ -6,10 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use palisade_sidecar::types::WireError;
-use palisade_sidecar_metadata::wire::WIRE_VERSION;
 use palisade_sidecar_metadata::wire::data::{Response, head, split};
 use palisade_sidecar_metadata::wire::frame::{DATA_FRAME_BYTES_MAX, read_frame, write_frame};
-use palisade_sidecar_metadata::wire::hello::HelloAnswer;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -72,8 +70,7 @@ async fn forward_responses(
             Response::Owners(owners) => {
                 owners.owners.iter_mut().for_each(|owner| owner.address = address.to_string());
             }
-            // Make the client use the public wire version, which this proxy can read.
-            Response::Hello(HelloAnswer::Welcome(welcome)) => welcome.version = WIRE_VERSION,
+            Response::Nodes(_) => continue,
             Response::Appended(_) if counts.to_lose.load(Ordering::Relaxed) > 0 => {
                 counts.to_lose.fetch_sub(1, Ordering::Relaxed);
                 counts.lost.fetch_add(1, Ordering::Relaxed);

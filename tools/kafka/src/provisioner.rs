@@ -72,9 +72,8 @@ impl Provisioner {
         let mut quiet_until = Duration::ZERO;
         while missing.recv_many(&mut names, QUEUED_MAX).await > 0 {
             let config = TopicConfig::new(TopicDefaults::ask(&cluster).await);
-            let requests =
-                each(&names, |name| (&**name, config.creation(name, cluster.config.partitions)));
-            let results = configure_all(&cluster, requests, Some(cluster.now() + DEADLINE)).await;
+            let requests = each(&names, |name| config.creation(name, cluster.config.partitions));
+            let results = configure_all(&cluster, &requests, Some(cluster.now() + DEADLINE)).await;
             let mut created = Vec::new();
             for (name, result) in names.drain(..).zip(results) {
                 match result {

@@ -17,9 +17,6 @@ pub enum Fault {
     Delay(Duration),
     /// Replaces the first byte string with the second, and recomputes the checksum.
     Rewrite(&'static [u8], &'static [u8]),
-    /// Strips the hello of the fields that protocol version 6 lacks, so that both ends use that
-    /// version.
-    Version6,
 }
 
 pub struct Link {
@@ -78,12 +75,10 @@ fn pass_frames(mut near: &TcpStream, mut far: &TcpStream, fault: &Mutex<Fault>) 
     let mut header = [0; 8];
     near.read_exact(&mut header)?;
     far.write_all(&header)?;
-    let mut is_first = true;
     loop {
         near.read_exact(&mut header)?;
         let mut payload = vec![0; u32::from_le_bytes(*header.first_chunk().unwrap()) as usize];
         near.read_exact(&mut payload)?;
-        let is_hello = std::mem::take(&mut is_first);
         let fault = *fault.lock().unwrap();
         match fault {
             Fault::Delay(round_trip) => thread::sleep(round_trip),
@@ -92,21 +87,11 @@ fn pass_frames(mut near: &TcpStream, mut far: &TcpStream, fault: &Mutex<Fault>) 
                     payload[at..at + to.len()].copy_from_slice(to);
                 }
             }
-            Fault::Version6 if is_hello => payload.truncate(hello_bytes(&payload)),
             _ => {}
         }
         let length = u32::try_from(payload.len()).unwrap().to_le_bytes();
         far.write_all(&[&length[..], &crc32(&payload).to_le_bytes(), &payload].concat())?;
     }
-}
-
-/// Returns the length of an initial voter's hello in version 6, assuming two-byte names and small
-/// numbers.
-fn hello_bytes(payload: &[u8]) -> usize {
-    // The layout is: version, two names, ID and storage, then an optional cluster, the lineage and
-    // the membership.
-    let cluster_at = 1 + 3 + 3 + 1 + 17;
-    cluster_at + 1 + 17 * usize::from(payload[cluster_at]) + 2
 }
 
 fn crc32(bytes: &[u8]) -> u32 {

@@ -59,6 +59,7 @@ impl Pinned {
             client_time_us: 0,
             producer: None,
             is_first_try: true,
+            encoding: 0,
         });
         (0..APPENDS).for_each(|_| self.send(APPEND, &request, batch.payload()));
         self.unanswered += APPENDS;
@@ -67,7 +68,7 @@ impl Pinned {
     /// Waits until the node has read all requests so far. It handles the requests of a connection
     /// in order.
     pub fn until_received(&mut self) {
-        self.send(OTHER_REQUEST, &Request::Watermarks(self.partition), &[]);
+        self.send(OTHER_REQUEST, &Request::Ping, &[]);
         while self.receive().is_none() {}
     }
 

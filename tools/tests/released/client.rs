@@ -8,17 +8,13 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use bytes::Bytes;
-use palisade_sidecar_metadata::wire::data::{Request, Response, split};
-use palisade_sidecar_metadata::wire::hello::HelloAnswer;
-use palisade_sidecar_metadata::wire::records::ReceivedBatch;
+use palisade_sidecar_metadata::wire::data::{Response, split};
 use serde_json::Value;
 
 use super::{fixture, lines, until_read, upgraded_cluster};
 use crate::harness::partitions::{NODES, owned};
 use crate::harness::{Cluster, TIMEOUT};
 
-/// The only version that the client of 0.1.0 reads.
-const VERSION_9: u8 = 9;
 /// The version of the feed of node addresses, whose frames are neither requests nor responses.
 const FEED_VERSION: u8 = 10;
 /// The version of a response with records.
@@ -67,43 +63,6 @@ fn replay_admin(cluster: &Cluster, release: &str, sent: &[u8]) {
     }
 }
 
-/// Sends the frames of one connection to the owner, one at a time, and returns the records that it
-/// read.
-fn replay_version_9(owner: &str, mut sent: &[u8]) -> String {
-    let mut socket = connect(owner);
-    let mut read = String::new();
-    while !sent.is_empty() {
-        let before = sent;
-        let (asked, request, _) = split::<Request>(read_frame(&mut sent)).unwrap();
-        socket.write_all(&before[..before.len() - sent.len()]).unwrap();
-
-        let frame = read_frame(&mut socket);
-        assert_eq!(frame[0], VERSION_9, "the answer to {request:?}");
-        let (answered, response, payload) = split::<Response>(frame).unwrap();
-        assert_eq!(answered, asked);
-        match (request, response) {
-            (Request::Hello(_), Response::Hello(HelloAnswer::Welcome(_))) => {}
-            (Request::Owners { .. }, Response::Owners(stream)) => {
-                assert_eq!((stream.partitions, stream.owners[0].address.as_str()), (1, owner));
-            }
-            (Request::Watermarks(_), Response::Watermarks(marks)) => {
-                assert!(marks.log_start == 0 && marks.committed >= 200, "{marks:?}");
-            }
-            (Request::Append(_), Response::Appended(appended)) => {
-                assert_eq!((appended.base_offset, appended.records), (200, 5));
-            }
-            (Request::Read(_), Response::Read(answer)) => {
-                let batches = ReceivedBatch::cut(&answer.batches, payload).unwrap();
-                for (_, record) in batches.iter().flat_map(ReceivedBatch::records) {
-                    read.extend([str::from_utf8(record).unwrap(), "\n"]);
-                }
-            }
-            (request, response) => panic!("{request:?} was answered with {response:?}"),
-        }
-    }
-    read
-}
-
 fn read_response(socket: &mut TcpStream) -> Bytes {
     let mut frames = std::iter::repeat_with(|| read_frame(socket));
     frames.find(|frame| frame[0] != FEED_VERSION).unwrap()
@@ -134,8 +93,9 @@ fn read_in_newest_epoch(request: &[u8], response: &[u8]) -> Option<Vec<u8>> {
     Some(framed(&[&[EPOCH_READ_VERSION], &message[..]].concat()))
 }
 
-/// Like [`replay_version_9`]. The later messages are private, so this decodes only the payloads.
-fn replay_later_versions(owner: &str, mut sent: &[u8]) -> String {
+/// Sends the frames of one connection to the owner, one at a time, and returns the records that it
+/// read.
+fn replay_data(owner: &str, mut sent: &[u8]) -> String {
     let mut socket = connect(owner);
     let mut read = String::new();
     while !sent.is_empty() {
@@ -164,27 +124,34 @@ fn replay_later_versions(owner: &str, mut sent: &[u8]) -> String {
     read
 }
 
-#[test]
-fn produce_and_consume_of_0_1_0_are_served() {
-    assert_served("0.1.0", replay_version_9);
+/// The bytes that a release's client has sent on each connection, with the connection's name.
+fn recorded(release: &str) -> Vec<(String, Vec<u8>)> {
+    let text = std::fs::read_to_string(fixture(release).join("client.txt")).unwrap();
+    let parse = |line: &str| {
+        let (connection, hex) = line.rsplit_once(' ').unwrap();
+        let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
+        (connection.to_owned(), (0..hex.len()).step_by(2).map(byte).collect())
+    };
+    text.lines().map(parse).collect()
 }
 
 #[test]
-fn produce_and_consume_of_0_2_0_are_served() {
-    assert_served("0.2.0", replay_later_versions);
-}
+fn client_of_0_1_0_is_told_the_upgrade_step() {
+    let cluster = upgraded_cluster("0.1.0");
+    cluster.until("n1 is ready", || cluster.get("n1", "/ready/data").status == 200);
+    let (_, sent) = recorded("0.1.0").into_iter().find(|(name, _)| name.ends_with("data")).unwrap();
+    let mut socket = connect(&cluster.address("n1"));
 
-#[test]
-fn produce_and_consume_of_0_3_0_are_served() {
-    assert_served("0.3.0", replay_later_versions);
+    socket.write_all(&sent).unwrap();
+
+    let [_welcome, answer] = [(); 2].map(|()| split(read_frame(&mut socket)).unwrap().1);
+    let Response::Rejected(refusal) = answer else { panic!("{answer:?}") };
+    assert!(refusal.to_string().contains("upgrade every process to release 0.4.0"), "{refusal}");
 }
 
 #[test]
 fn produce_and_consume_of_0_4_0_are_served() {
-    assert_served("0.4.0", replay_later_versions);
-}
-
-fn assert_served(release: &str, replay_data: fn(&str, &[u8]) -> String) {
+    let release = "0.4.0";
     let cluster = upgraded_cluster(release);
     for node in NODES {
         cluster
@@ -195,10 +162,7 @@ fn assert_served(release: &str, replay_data: fn(&str, &[u8]) -> String) {
     let owner = cluster.address(owner.unwrap());
 
     let mut read = String::new();
-    for line in std::fs::read_to_string(fixture(release).join("client.txt")).unwrap().lines() {
-        let (connection, hex) = line.rsplit_once(' ').unwrap();
-        let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
-        let sent: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect();
+    for (connection, sent) in recorded(release) {
         if connection.ends_with("admin") {
             replay_admin(&cluster, release, &sent)
         } else {

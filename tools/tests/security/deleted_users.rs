@@ -2,11 +2,8 @@
 
 use std::io::{Read, Write};
 
-use palisade_sidecar_metadata::wire::data::{Request, head};
-use palisade_sidecar_metadata::wire::discovery::FromClient;
-use palisade_sidecar_metadata::wire::encode_as;
+use palisade_sidecar_metadata::wire::data::{Request, Response, head, split};
 use palisade_sidecar_metadata::wire::hello::Hello;
-use palisade_sidecar_metadata::wire::version::VERSION_10;
 
 use super::secured::{As, MEMBER, Secured};
 
@@ -15,21 +12,20 @@ fn send(connection: &mut impl Write, frame: &[u8]) {
     connection.write_all(&[&length[..], frame].concat()).unwrap();
 }
 
-/// Returns the version of the next frame.
-fn receive(connection: &mut impl Read) -> u8 {
+fn receive(connection: &mut impl Read) -> Response {
     let mut length = [0; 4];
     connection.read_exact(&mut length).unwrap();
     let mut frame = vec![0; u32::from_le_bytes(length) as usize];
     connection.read_exact(&mut frame).unwrap();
-    frame[0]
+    split(frame.into()).unwrap().1
 }
 
 /// Asks for the nodes' addresses, and returns whether they come before two later responses.
 fn gets_addresses(connection: &mut (impl Read + Write)) -> bool {
-    send(connection, &encode_as(VERSION_10, &FromClient::WatchNodes));
+    send(connection, &head(0, &Request::WatchNodes));
     (2..4).any(|number| {
         send(connection, &head(number, &Request::Owners { stream: "s".to_owned() }));
-        receive(connection) == VERSION_10
+        matches!(receive(connection), Response::Nodes(_))
     })
 }
 

@@ -77,7 +77,8 @@ fn only_the_named_member_may_act_as_a_replica_a_node_or_a_voter() {
     for_each_impostor(&secured, "n2", |who| assert!(!is_replica(who), "{who:?}"));
 
     // A comparison of directories, from node 2: the version, the variant, and no stamps.
-    let compare = framed(&[&[10, 0], &encode(&cluster)[1..], &[2, 0]].concat());
+    let compare =
+        framed(&[&[10, 0], &postcard::to_stdvec(&cluster).unwrap()[..], &[2, 0]].concat());
     let compares = |who: As<'_>| !ask(&secured, "n1", who, &compare).is_empty();
     assert!(compares(As::Certificate("n2")));
     for_each_impostor(&secured, "n2", |who| assert!(!compares(who), "{who:?}"));
@@ -86,14 +87,17 @@ fn only_the_named_member_may_act_as_a_replica_a_node_or_a_voter() {
         let hello =
             Hello { lane, cluster: Some(cluster), name: "n2".into(), node: None, incarnation: 1 };
         let hello = [&SESSION_MAGIC[..], &framed(&encode(&hello))].concat();
-        let is_node = |who: As<'_>| has(&ask(&secured, "v1", who, &hello), &encode(&cluster)[1..]);
+        let id = postcard::to_stdvec(&cluster).unwrap();
+        let is_node = |who: As<'_>| has(&ask(&secured, "v1", who, &hello), &id);
         assert!(is_node(As::Certificate("n2")));
         for_each_impostor(&secured, "n2", |who| assert!(!is_node(who), "{who:?} {lane:?}"));
     }
 
     // A greeting from a later lineage makes a voter step aside for good.
     let ids = (uuid::Uuid::from_u128(7), Some(uuid::Uuid::from_u128(cluster)));
-    let hello = encode(&(6u16, "v2", "v1", 2u64, ids, 9u64, 0u64)).split_off(1);
+    let introduction = (7u16, 10u8, uuid::Uuid::from_u128(8), None::<()>);
+    let hello = (6u16, "v2", "v1", 2u64, ids, 9u64, 0u64, introduction);
+    let hello = postcard::to_stdvec(&hello).unwrap();
     let head = [u32::try_from(hello.len()).unwrap(), crc32fast::hash(&hello)].map(u32::to_le_bytes);
     let hello = [VOTER_MAGIC, &head.concat(), &hello].concat();
     for_each_impostor(&secured, "v2", |who| drop(ask(&secured, "v1", who, &hello)));

@@ -35,6 +35,8 @@ pub const SAFEGUARDS_LAYOUT: u8 = 9;
 pub const TRANSACTIONS_LAYOUT: u8 = 10;
 /// The layout that has settings for new streams, and fits their replicas and policy to the hosts.
 pub const DEFAULTS_LAYOUT: u8 = 11;
+/// The layout of release 0.4.0. Every voter reads it, because an older one is refused.
+pub const OLDEST_PEER_LAYOUT: u8 = TRANSACTIONS_LAYOUT;
 /// The newest layout that this program reads.
 pub const NEWEST_LAYOUT: u8 = DEFAULTS_LAYOUT;
 

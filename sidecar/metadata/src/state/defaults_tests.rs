@@ -10,7 +10,7 @@ use super::{
     StreamDefaults, TRANSACTIONS_STREAM, View,
 };
 use crate::status::PolicyShape;
-use crate::wire::version::VERSION_17;
+use crate::wire::OLDEST_VERSION;
 
 const SINGLE: (u8, u8, Policy) = (1, 1, Policy::ServeSettled);
 const PAIR: (u8, u8, Policy) = (2, 2, Policy::ServeSettled);
@@ -274,7 +274,11 @@ fn partitions_that_have_their_replicas_get_a_term_with_the_new_policy() {
 fn coordinators_follow_the_hosts_and_either_of_a_pair_continues_alone() {
     for mut cluster in [Cluster::new(), Cluster::before_layout()] {
         let node = NodeId(1);
-        cluster.apply(&DirectoryCommand::NoteVersion { node, incarnation: 1, version: VERSION_17 });
+        cluster.apply(&DirectoryCommand::NoteVersion {
+            node,
+            incarnation: 1,
+            version: OLDEST_VERSION,
+        });
         cluster.safeguard(SafeguardChange::CreateCoordinators);
         cluster.safeguard(SafeguardChange::BeginDefaults);
         let replication = |cluster: &Cluster| {

@@ -1,7 +1,4 @@
-//! The messages of wire version 12: calls on queues and consumer groups.
-//!
-//! On the data port, their frames have the layout in `data.rs`. A refusal is an ordinary
-//! `Response::Failed` of version 11.
+//! The data port's calls on queues and consumer groups, and their results.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::session::PartitionKey;
 use crate::millis::millis;
-use crate::state::{QueueConfig, Refusal};
+use crate::state::QueueConfig;
 
 /// The most receipts in one request, and the most positions in one response.
 pub const LIST_MAX: usize = 4096;
@@ -21,9 +18,9 @@ pub(crate) type ReceiptBytes = [u8; Receipt::BYTES];
 /// A request from a client to a partition's owner.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "internal to the sidecar")]
-pub struct ConsumerRequest<C = ConsumerCall> {
+pub struct ConsumerRequest {
     pub partition: PartitionKey,
-    pub call: C,
+    pub call: ConsumerCall,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,13 +31,12 @@ pub enum ConsumerCall {
     Groups(GroupCall),
     /// Creates the stream that stores the groups of this partition's stream.
     CreateGroups,
-    /// Asks a Kafka group's coordinator whether the group has members that read the stream. Only a
-    /// node with wire version 18 gets it.
+    /// Asks a Kafka group's coordinator whether the group has members that read the stream.
     HasKafkaMembers {
         group: String,
         stream: String,
     },
-    /// Asks whether Kafka's clients manage this partition's stream. It needs wire version 18.
+    /// Asks whether Kafka's clients manage this partition's stream.
     IsKafkaTopic,
 }
 
@@ -80,7 +76,7 @@ pub enum GroupCall {
 }
 
 impl GroupCall {
-    /// Returns whether only a node with wire version 18 understands the call.
+    /// Returns whether the call stores or loads leader epochs, which release 0.4.0 cannot.
     #[must_use]
     pub fn has_epochs(&self) -> bool {
         matches!(self, GroupCall::StoreWithEpochs { .. } | GroupCall::LoadWithEpochs { .. })
@@ -210,24 +206,6 @@ impl StoredOffset {
     }
 }
 
-/// A node's request on a lookup connection. Any voter answers it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "internal to the sidecar")]
-pub enum LookupV12 {
-    QueueConfig { stream: u128 },
-    CreateGroups { of: String },
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "internal to the sidecar")]
-pub enum LookupAnswerV12 {
-    QueueConfig(QueueConfig),
-    Created,
-    Refused(Refusal),
-    /// This voter does not know. Ask another, or ask again.
-    Unknown,
-}
-
 impl QueueCounts {
     #[doc(hidden)]
     pub fn of(stats: palisade_engine::queue::QueueStats) -> QueueCounts {
@@ -274,53 +252,5 @@ impl WireSettlement {
                 Settlement::Extend(by_ms.map(Duration::from_millis))
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::wire::encode_as;
-
-    #[test]
-    fn messages_keep_their_bytes() {
-        let request =
-            |call| ConsumerRequest { partition: PartitionKey { stream: 7, index: 3 }, call };
-        let how = WireSettlement::Extend { by_ms: Some(9) };
-        let commit = GroupCall::Commit { group: "g".into(), generation: 2, offsets: vec![(1, 5)] };
-        let head = DeliveryHead {
-            receipt: [1; 24],
-            deliveries: 2,
-            append_time_us: 3,
-            timestamp_us: 4,
-            key: Some(vec![5]),
-            headers: vec![("h".into(), vec![6])],
-            value_bytes: 7,
-        };
-        let counts =
-            QueueCounts { ready: 1, in_flight: 2, delayed: 3, dead: 4, oldest_age_ms: Some(5) };
-        let config = QueueConfig {
-            visibility_ms: 6,
-            max_deliveries: 7,
-            retry_backoff_ms: 8,
-            dead_letter: None,
-        };
-
-        let settle = encode_as(
-            12,
-            &request(ConsumerCall::Queue(QueueCall::Settle { receipts: vec![], how })),
-        );
-        let commit = encode_as(12, &request(ConsumerCall::Groups(commit)));
-        let delivered =
-            encode_as(12, &ConsumerResponse::Deliveries { records: vec![head], values_crc: 8 });
-        let status = encode_as(12, &ConsumerResponse::Status { counts, config, redriven_end: 9 });
-
-        assert_eq!(settle, [12, 7, 3, 0, 2, 0, 4, 1, 9]);
-        assert_eq!(commit, [12, 7, 3, 1, 1, 1, b'g', 2, 1, 1, 5]);
-        assert_eq!(
-            delivered,
-            [&[12, 1, 1][..], &[1; 24], &[2, 3, 4, 1, 1, 5, 1, 1, b'h', 1, 6, 7, 8]].concat()
-        );
-        assert_eq!(status, [12, 4, 1, 2, 3, 4, 1, 5, 6, 7, 8, 0, 9]);
     }
 }

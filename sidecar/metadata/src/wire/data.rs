@@ -2,20 +2,31 @@
 //!
 //! | bytes | content |
 //! |---|---|
-//! | 1 | [`WIRE_VERSION`] |
+//! | 1 | the wire version of the message |
 //! | 4 | length of the head, little endian |
-//! | n | the head: request number and message, in postcard |
+//! | n | the head: the request's number, and the message's [tag and fields](super::Message) |
 //! | rest | the payload, in the format of stored batches; records are never re-encoded |
+//!
+//! [`Request::WatchNodes`] and [`Response::Nodes`] have only the version, the tag and the fields.
 
 use bytes::{Buf, Bytes};
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::codec::{UNNUMBERED_VERSION, write_fields};
+use super::consumers::{ConsumerCall, ConsumerRequest, ConsumerResponse};
 use super::hello::{Hello, HelloAnswer};
+use super::reads::{Bounds, CutAnswer, Guarantee, Origin, SharedPart, SharedRead, Transfer};
 use super::session::{MetadataPoint, PartitionKey, StreamOwners};
-use super::{WIRE_VERSION, WireError};
+use super::transactions::{
+    CoordinatorCall, ParticipantCall, TransactionRequest, TransactionResponse,
+};
+use super::{HELLO_VERSION, Message, NEWEST_VERSION, OLDEST_VERSION, WireError};
 pub use crate::state::position::Watermarks;
 
+/// The number of a request whose response nobody waits for.
+pub const UNTRACKED: u64 = 0;
+/// The most addresses in one [`Response::Nodes`]. A client needs only one that works.
+pub const ADVERTISED_NODES_MAX: usize = 32;
 /// The maximum size of a frame's head.
 pub const HEAD_BYTES_MAX: usize = 4 << 20;
 /// The most batch bytes in one read response, unless the first batch alone is larger.
@@ -30,14 +41,9 @@ pub const PREFIX_BYTES: usize = 5;
 ///
 /// If the message exceeds [`HEAD_BYTES_MAX`]. Its lists are bounded where they are built.
 #[must_use]
-pub fn head<T: Serialize>(request: u64, message: &T) -> Bytes {
-    head_as(WIRE_VERSION, request, message)
-}
-
-/// Like [`head`], for a message of any version.
-pub fn head_as<T: Serialize>(version: u8, request: u64, message: &T) -> Bytes {
+pub fn head(number: u64, message: &impl Message) -> Bytes {
     let mut bytes = Vec::with_capacity(128);
-    push_head(&mut bytes, version, request, message);
+    push_head(&mut bytes, number, message);
     bytes.into()
 }
 
@@ -46,11 +52,15 @@ pub fn head_as<T: Serialize>(version: u8, request: u64, message: &T) -> Bytes {
 /// # Panics
 ///
 /// As for [`head`].
-pub fn push_head<T: Serialize>(target: &mut Vec<u8>, version: u8, request: u64, message: &T) {
-    target.extend_from_slice(&[version, 0, 0, 0, 0]);
+pub fn push_head(target: &mut Vec<u8>, number: u64, message: &impl Message) {
+    target.push(message.first_byte());
+    if message.first_byte() == UNNUMBERED_VERSION {
+        return message.write_body(target);
+    }
+    target.extend_from_slice(&[0; size_of::<u32>()]);
     let start = target.len();
-    let encoded = postcard::to_extend(&(request, message), std::mem::take(target));
-    *target = encoded.expect("every wire type can be encoded");
+    write_fields(target, &number);
+    message.write_body(target);
     let head_bytes = target.len() - start;
     assert!(head_bytes <= HEAD_BYTES_MAX, "a head of {head_bytes} bytes");
     let length = u32::try_from(head_bytes).expect("bounded just above");
@@ -61,59 +71,118 @@ pub fn push_head<T: Serialize>(target: &mut Vec<u8>, version: u8, request: u64, 
 ///
 /// # Errors
 ///
-/// [`WireError`] if the version is unsupported or the message is malformed.
-pub fn split<T: DeserializeOwned>(frame: Bytes) -> Result<(u64, T, Bytes), WireError> {
-    split_as(WIRE_VERSION, frame)
+/// [`WireError`] if the message is unknown or malformed.
+pub fn split<M: Message>(mut frame: Bytes) -> Result<(u64, M, Bytes), WireError> {
+    let (number, body, head_end) = split_head(&frame)?;
+    let message = M::read_body(frame[0], body)?;
+    frame.advance(head_end);
+    Ok((number, message, frame))
 }
 
-/// Like [`split`], for a message of the version `supported`.
-///
-/// # Errors
-///
-/// As for [`split`].
-pub fn split_as<T: DeserializeOwned>(
-    supported: u8,
-    mut frame: Bytes,
-) -> Result<(u64, T, Bytes), WireError> {
-    let &version = frame.first().ok_or(WireError::Empty)?;
-    if version != supported {
-        return Err(WireError::Version { found: version, supported });
+/// Returns the request number of a frame whose message may be unknown.
+#[must_use]
+pub fn number_of(frame: &[u8]) -> Option<u64> {
+    split_head(frame).ok().map(|(number, ..)| number)
+}
+
+/// Returns the request number, the message's body, and where the payload starts.
+#[inline]
+fn split_head(frame: &[u8]) -> Result<(u64, &[u8], usize), WireError> {
+    let (&version, rest) = frame.split_first().ok_or(WireError::Empty)?;
+    match version {
+        UNNUMBERED_VERSION => return Ok((UNTRACKED, rest, frame.len())),
+        HELLO_VERSION..=NEWEST_VERSION => {}
+        _ => return Err(WireError::UnknownMessage { version }),
     }
-    let length = frame[1..].first_chunk::<4>().ok_or(WireError::Closed)?;
-    let length = u32::from_le_bytes(*length);
-    let head_bytes = usize::try_from(length).unwrap_or(usize::MAX);
-    let found = u64::from(length);
-    if head_bytes > HEAD_BYTES_MAX {
-        return Err(WireError::TooLarge { what: "a head", found, limit: HEAD_BYTES_MAX as u64 });
+    let (length, rest) = rest.split_first_chunk().ok_or(WireError::Closed)?;
+    let head_bytes = u32::from_le_bytes(*length) as usize;
+    let limit = rest.len().min(HEAD_BYTES_MAX);
+    if head_bytes > limit {
+        return Err(WireError::TooLarge {
+            what: "a head",
+            found: head_bytes as u64,
+            limit: limit as u64,
+        });
     }
-    let end = PREFIX_BYTES + head_bytes;
-    let limit = frame.len() as u64;
-    let head = frame.get(PREFIX_BYTES..end);
-    let head = head.ok_or(WireError::TooLarge { what: "a head", found, limit })?;
-    let ((request, message), rest) = postcard::take_from_bytes(head)?;
-    if !rest.is_empty() {
-        return Err(WireError::Trailing { bytes: rest.len() });
-    }
-    frame.advance(end);
-    Ok((request, message, frame))
+    let (number, body) = postcard::take_from_bytes(&rest[..head_bytes])?;
+    Ok((number, body, PREFIX_BYTES + head_bytes))
 }
 
 /// A request from a client to a node.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[expect(missing_docs, reason = "internal to the sidecar")]
 pub enum Request {
     /// The first message of a connection.
     Hello(Hello),
+    /// Asks to be served by this shard. It must be the first request after the hello, and the
+    /// client sends nothing more before the response.
+    Attach {
+        shard: u32,
+    },
+    /// Asks for a sign of life, which is a [`Response::Rejected`].
+    Ping,
+    /// Asks for [`Response::Nodes`] now, and again whenever the addresses change.
+    WatchNodes,
+    /// Asks for the owners of a stream's partitions.
+    Owners {
+        stream: String,
+    },
     /// Appends the payload as one batch.
     Append(AppendRequest),
     /// Reads committed batches.
-    Read(ReadRequest),
-    /// Asks for a partition's watermarks.
-    Watermarks(PartitionKey),
-    /// The owners of a stream's partitions.
-    Owners {
-        /// The stream's name.
-        stream: String,
+    Read {
+        request: ReadRequest,
+        guarantee: Guarantee,
     },
+    ReadShared(SharedRead),
+    /// Asks for a log's bounds. Any replica answers a stale request.
+    Bounds {
+        partition: PartitionKey,
+        is_stale: bool,
+    },
+    /// A call on a queue or on consumer groups.
+    Consumer(ConsumerRequest),
+    /// A call on groups that says where it comes from.
+    ConsumerWithOrigin {
+        origin: Origin,
+        request: ConsumerRequest,
+    },
+    Transfer {
+        partition: PartitionKey,
+        transfer: Transfer,
+    },
+    /// It is boxed, so that other requests stay small.
+    Transaction(Box<TransactionRequest>),
+}
+
+impl Request {
+    /// Returns the wire version that the node must have.
+    #[must_use]
+    pub fn needed_version(&self) -> u8 {
+        let is_new = match self {
+            Request::Consumer(request) | Request::ConsumerWithOrigin { request, .. } => {
+                match &request.call {
+                    ConsumerCall::HasKafkaMembers { .. } | ConsumerCall::IsKafkaTopic => true,
+                    ConsumerCall::Groups(call) => call.has_epochs(),
+                    ConsumerCall::Queue(_) | ConsumerCall::CreateGroups => false,
+                }
+            }
+            Request::Transfer { transfer, .. } => {
+                !matches!(transfer, Transfer::Export { .. } | Transfer::Import { .. })
+            }
+            Request::Transaction(request) => match &**request {
+                TransactionRequest::Coordinator(_, call) => {
+                    matches!(call, CoordinatorCall::Abort { .. } | CoordinatorCall::Assign { .. })
+                }
+                TransactionRequest::Participant(_, ParticipantCall::Store { call, .. }) => {
+                    call.has_epochs()
+                }
+                _ => false,
+            },
+            _ => false,
+        };
+        if is_new { NEWEST_VERSION } else { OLDEST_VERSION }
+    }
 }
 
 /// Appends the payload as one batch.
@@ -135,6 +204,8 @@ pub struct AppendRequest {
     pub producer: Option<Producer>,
     /// Whether the batch has never been sent before, by any process.
     pub is_first_try: bool,
+    /// The byte of the payload's encoding.
+    pub encoding: u8,
 }
 
 /// Identifies a batch for deduplication: producer id, producer epoch and sequence number.
@@ -174,20 +245,34 @@ pub struct ReadRequest {
 }
 
 /// A response from a node to a client.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[expect(missing_docs, reason = "internal to the sidecar")]
 pub enum Response {
     /// The result of the handshake.
     Hello(HelloAnswer),
+    /// The node's number of shards. If the connection could not move, it still serves everything.
+    Attached {
+        shards: u32,
+    },
+    /// The data addresses of other nodes, so that a client still reaches the cluster after nodes
+    /// move. A node knows them only in a cluster with replicated streams.
+    Nodes(Vec<String>),
+    Owners(StreamOwners),
     /// The batch has reached the requested durability.
     Appended(Appended),
     /// The batches, whose records are in the frame's payload.
     Read(ReadAnswer),
-    /// The partition's watermarks.
-    Watermarks(Watermarks),
-    /// The owners of the stream's partitions.
-    Owners(StreamOwners),
+    Shared(Vec<SharedPart>),
+    Bounds(Bounds),
+    Consumer(ConsumerResponse),
+    /// The marks `purged`, `cleaned` and `horizon`. The batches are in the frame's payload.
+    Exported([u64; 3]),
+    Cut(CutAnswer),
+    Transaction(TransactionResponse),
     /// The request failed.
     Failed(DataError),
+    /// A refusal that every release can read. It answers a ping, and an unknown request.
+    Rejected(DataError),
 }
 
 /// The acknowledgement of an appended batch.
@@ -214,6 +299,17 @@ pub struct ReadAnswer {
     pub watermarks: Watermarks,
     /// The time since the node last heard from the metadata majority, in milliseconds.
     pub metadata_age_ms: u64,
+    /// One entry per batch.
+    pub formats: Vec<BatchFormat>,
+}
+
+/// How to decode a batch that was read.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BatchFormat {
+    /// The byte of the payload's encoding.
+    pub encoding: u8,
+    /// The client's timestamp in microseconds since the Unix epoch, or 0 if unknown.
+    pub client_time_us: u64,
 }
 
 /// The header of a batch that was read.
@@ -466,14 +562,13 @@ mod tests {
     #[test]
     fn a_payload_comes_out_of_its_frame_uncopied() {
         let payload = Bytes::from_static(b"payload");
-        let frame: Vec<u8> =
-            [head(9, &Request::Watermarks(PartitionKey { stream: 1, index: 2 })), payload].concat();
+        let frame: Vec<u8> = [head(9, &Request::Attach { shard: 2 }), payload].concat();
         let frame = Bytes::from(frame);
 
         let (request, message, rest) = split::<Request>(frame.clone()).unwrap();
 
         assert_eq!(request, 9);
-        assert_eq!(message, Request::Watermarks(PartitionKey { stream: 1, index: 2 }));
+        assert_eq!(message, Request::Attach { shard: 2 });
         assert_eq!(rest, "payload");
         assert_eq!(rest.as_ptr(), frame[frame.len() - 7..].as_ptr());
     }

@@ -5,12 +5,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use super::port::is_http;
-use super::{WireError, decode, encode};
+use super::{Message, WireError, decode, encode};
 
 /// The maximum size of a hello, which bounds what an unidentified peer can make us allocate.
 pub const HELLO_BYTES_MAX: usize = 4 << 10;
@@ -99,7 +97,7 @@ pub async fn write_frame<W: AsyncWrite + Unpin>(
 ///
 /// [`WireError::Closed`] if the peer closed the connection. The connection is unusable after any
 /// error.
-pub async fn receive<T: DeserializeOwned, R: AsyncRead + Unpin>(
+pub async fn receive<T: Message, R: AsyncRead + Unpin>(
     reader: &mut R,
     bytes_max: usize,
 ) -> Result<T, WireError> {
@@ -112,7 +110,7 @@ pub async fn receive<T: DeserializeOwned, R: AsyncRead + Unpin>(
 /// # Errors
 ///
 /// [`WireError`] if the connection failed. The message may or may not have arrived.
-pub async fn send<T: Serialize, W: AsyncWrite + Unpin>(
+pub async fn send<T: Message, W: AsyncWrite + Unpin>(
     writer: &mut W,
     message: &T,
 ) -> Result<(), WireError> {

@@ -3,10 +3,13 @@
 //! A stream's partitions go round its nodes, so every nth one has the same owner, term and
 //! replicas. Such partitions share one frame, which takes about 200 bytes.
 
-use serde::{Deserialize, Serialize};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::WireError;
-use super::session::{GRANTS_PER_PUSH_MAX, GrantFrame, PartitionKey};
+use super::session::{
+    GRANTS_PER_PUSH_MAX, GrantChange, GrantFrame, MetadataPoint, PartitionKey, Push, Revocation,
+};
 
 /// How many of the latest ranges a frame is compared with.
 const RECENT_RANGES: usize = 64;
@@ -17,6 +20,39 @@ const EXPANDED_BYTES_MAX: usize = 32 << 20;
 /// A list of frames. It decodes in the order of their partitions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GrantRanges(Vec<GrantRange>);
+
+/// A [`Push`] as it is sent.
+#[derive(Serialize, Deserialize)]
+struct PushedRanges {
+    at: MetadataPoint,
+    granted: GrantRanges,
+    /// `None` in a full set.
+    revoked: Option<Vec<Revocation>>,
+    more: bool,
+}
+
+impl Serialize for Push {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let (granted, revoked) = match &self.change {
+            GrantChange::Full(granted) => (granted, None),
+            GrantChange::Delta { granted, revoked } => (granted, Some(revoked.clone())),
+        };
+        let granted = GrantRanges::of(granted);
+        PushedRanges { at: self.at, granted, revoked, more: self.more }.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Push {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Push, D::Error> {
+        let PushedRanges { at, granted, revoked, more } = PushedRanges::deserialize(deserializer)?;
+        let granted = granted.expand().map_err(D::Error::custom)?;
+        let change = match revoked {
+            None => GrantChange::Full(granted),
+            Some(revoked) => GrantChange::Delta { granted, revoked },
+        };
+        Ok(Push { at, change, more })
+    }
+}
 
 /// A frame, and its copies for later partitions of the same stream.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,7 +65,7 @@ struct GrantRange {
 
 impl GrantRange {
     /// Adds `frame` if it continues the range, and returns whether it does.
-    fn extend(&mut self, frame: &mut GrantFrame) -> bool {
+    fn extend(&mut self, frame: &GrantFrame) -> bool {
         let index = frame.partition.index;
         let Some(distance @ 1..) = index.checked_sub(self.first.partition.index) else {
             return false;
@@ -38,9 +74,9 @@ impl GrantRange {
         if step.checked_mul(self.copies + 1) != Some(distance) {
             return false;
         }
-        frame.partition.index = self.first.partition.index;
+        let first_index = std::mem::replace(&mut self.first.partition.index, index);
         let is_copy = *frame == self.first;
-        frame.partition.index = index;
+        self.first.partition.index = first_index;
         if is_copy {
             (self.step, self.copies) = (step, self.copies + 1);
         }
@@ -59,12 +95,12 @@ impl GrantRange {
 impl GrantRanges {
     /// Joins the frames. It finds the most ranges if they are in the order of their partitions.
     #[must_use]
-    pub fn of(frames: Vec<GrantFrame>) -> GrantRanges {
+    pub fn of(frames: &[GrantFrame]) -> GrantRanges {
         let mut ranges: Vec<GrantRange> = Vec::new();
-        for mut frame in frames {
+        for frame in frames {
             let mut recent = ranges.iter_mut().rev().take(RECENT_RANGES);
-            if !recent.any(|range| range.extend(&mut frame)) {
-                ranges.push(GrantRange { first: frame, step: 0, copies: 0 });
+            if !recent.any(|range| range.extend(frame)) {
+                ranges.push(GrantRange { first: frame.clone(), step: 0, copies: 0 });
             }
         }
         GrantRanges(ranges)
@@ -125,7 +161,7 @@ mod tests {
     fn partitions_that_go_round_three_owners_are_three_ranges() {
         let frames = (0..3_000).map(|index| frame(1, index, u64::from(index % 3)));
 
-        assert_eq!(GrantRanges::of(frames.collect()).0.len(), 3);
+        assert_eq!(GrantRanges::of(&Vec::from_iter(frames)).0.len(), 3);
     }
 
     #[test]
@@ -150,7 +186,7 @@ mod tests {
             let mut sent = frames.clone();
             sent.rotate_left(rotation.min(frames.len()));
 
-            prop_assert_eq!(GrantRanges::of(sent).expand().unwrap(), frames);
+            prop_assert_eq!(GrantRanges::of(&sent).expand().unwrap(), frames);
         }
     }
 }

@@ -4,8 +4,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::WIRE_VERSION;
 use super::port::Port;
+use super::{NEWEST_VERSION, OLDEST_VERSION, WireError};
 
 /// The first bytes that a node sends to a voter's `--listen` address to reach the session server.
 /// The voter's listener consumes them before it passes the connection on.
@@ -102,15 +102,24 @@ pub struct Welcome {
     pub node: u32,
     /// The node's incarnation, or 0 for a voter.
     pub incarnation: u64,
-    /// The newest wire version that the accepting side supports. It supports the older ones too.
+    /// The newest wire version that the accepting side supports.
     pub version: u8,
 }
 
 impl Welcome {
-    /// Returns the welcome of a voter that supports [`WIRE_VERSION`].
+    /// Returns the welcome of a voter.
     #[must_use]
     pub fn of_voter(cluster: u128, name: &str) -> Welcome {
-        Welcome { cluster, name: name.to_owned(), node: 0, incarnation: 0, version: WIRE_VERSION }
+        Welcome { cluster, name: name.to_owned(), node: 0, incarnation: 0, version: NEWEST_VERSION }
+    }
+
+    /// Checks that this build can talk to the accepting side.
+    ///
+    /// # Errors
+    ///
+    /// [`WireError::PeerTooOld`].
+    pub fn check_version(&self) -> Result<(), WireError> {
+        if self.version < OLDEST_VERSION { Err(WireError::PeerTooOld) } else { Ok(()) }
     }
 }
 

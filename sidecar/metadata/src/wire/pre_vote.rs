@@ -1,11 +1,9 @@
-//! The messages of wire version 16 with which a successor asks another node whether it also misses
-//! an owner (`PROTOCOL.md` 22).
-//!
-//! A [`PreVote`] is the first frame of a connection to the data port, and is answered with `()`.
-//! The successor then sends a list of partitions, and gets one `bool` for each: whether the node
-//! consents to an election.
+//! The messages with which a successor asks another node whether it also misses an owner
+//! (`PROTOCOL.md` 22). They have a connection to the data port of their own.
 
 use serde::{Deserialize, Serialize};
+
+use super::session::PartitionKey;
 
 /// The most partitions in one list.
 pub const PARTITIONS_MAX: usize = 1 << 17;
@@ -17,3 +15,15 @@ pub struct PreVote {
     pub cluster: u128,
     pub to: u32,
 }
+
+/// Answers a [`PreVote`].
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct PreVoteAccepted;
+
+/// The partitions in which the successor wants to stand.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Questions(pub Vec<PartitionKey>);
+
+/// For each of the [`Questions`], whether the node consents to an election.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Consents(pub Vec<bool>);

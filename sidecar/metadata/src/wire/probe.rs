@@ -1,8 +1,7 @@
-//! The messages of wire version 15 with which a node probes another node's data port.
+//! The messages with which a node probes another node's data port.
 //!
 //! A [`Probe`] is the first frame of a connection, and gets a [`ProbeAnswer`]. The prober then
-//! sends a frame of [`PADDING_BYTES`], which is sent back. From version 16 on, [`ClientPorts`]
-//! follows, and from version 17 on, [`Reached`].
+//! sends a frame of [`PADDING_BYTES`], which is sent back. [`ClientPorts`] and [`Reached`] follow.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -8,8 +8,8 @@ use palisade_engine::{Compression, Encoding, Record, RecordLayout, WallTime};
 use palisade_engine_format::BATCH_HEADER_BYTES;
 
 use super::WireError;
+use super::data::BatchFormat;
 use super::data::BatchHead;
-use super::encoded::BatchFormat;
 
 /// The maximum payload of one batch: the engine's batch limit minus space for the header.
 pub const PAYLOAD_BYTES_MAX: usize = palisade_engine::BATCH_BYTES_MAX - 4096;
@@ -155,20 +155,15 @@ pub struct ReceivedBatch {
 }
 
 impl ReceivedBatch {
-    /// Splits the payload of a read response into its batches, and verifies each.
+    /// Splits the payload of a read response into its batches, and verifies and decompresses each.
+    /// A batch without a format is plain. If the batches expand too much, only the first ones are
+    /// returned.
     ///
     /// # Errors
     ///
     /// [`WireError`] if the payload does not match the headers or their checksums.
     #[doc(hidden)]
-    pub fn cut(heads: &[BatchHead], payload: Bytes) -> Result<Vec<ReceivedBatch>, WireError> {
-        ReceivedBatch::cut_encoded(heads, &[], payload)
-    }
-
-    /// Like [`cut`](Self::cut), and decompresses. A batch without a format is plain. If the
-    /// batches expand too much, only the first ones are returned.
-    #[doc(hidden)]
-    pub fn cut_encoded(
+    pub fn cut(
         heads: &[BatchHead],
         formats: &[BatchFormat],
         mut payload: Bytes,
@@ -291,7 +286,7 @@ mod tests {
         let payload = Bytes::from([first.payload().clone(), second.payload().clone()].concat());
 
         let heads = [head_of(&first, 10), head_of(&second, 13)];
-        let batches = ReceivedBatch::cut(&heads, payload).unwrap();
+        let batches = ReceivedBatch::cut(&heads, &[], payload).unwrap();
 
         let records: Vec<_> = batches.iter().flat_map(ReceivedBatch::records).collect();
         let expected: [(u64, &[u8]); 4] = [(10, b"a"), (11, b""), (12, b"ccc"), (13, b"d")];

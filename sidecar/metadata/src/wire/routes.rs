@@ -1,5 +1,4 @@
-//! The messages of wire version 11 on a lookup connection: the routing table, and changes of
-//! labels.
+//! The routing table and the changes of labels, as they are sent on a lookup connection.
 //!
 //! The public types are sent as they are, so a new field needs a new wire version.
 
@@ -8,25 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::session::MetadataPoint;
-use crate::state::{LabelChange, Labelled, Node, Partition, Refusal, View};
+use crate::state::{Labelled, Node, Partition, Refusal, View};
 
 /// With more unclaimed names, any name counts as unclaimed. This keeps an update small.
 const UNCLAIMED_NAMES_MAX: usize = 1024;
 
-/// A node's request.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum LookupV11 {
-    /// Turns the connection into a feed of [`RouteUpdate`]s, which start from an empty table.
-    WatchRoutes,
-    /// The response is a [`LabelAnswer`].
-    SetLabels(LabelChange),
-    /// Like `WatchRoutes`, with the replicas that are out of sync. Only for voters of version 15.
-    WatchRoutesAndReplicas,
-    /// Like `WatchRoutesAndReplicas`, with the unclaimed names. Only for voters of version 18.
-    WatchRoutesAndUnclaimed,
-}
-
-/// A voter's response to [`LookupV11::SetLabels`].
+/// A voter's response to a change of labels.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "internal to the sidecar")]
 pub enum LabelAnswer {
@@ -38,6 +24,10 @@ pub enum LabelAnswer {
         leader: Option<String>,
     },
 }
+
+/// One message of the feed of routes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RouteUpdates(pub Vec<RouteUpdate>);
 
 /// One step from a routing table towards the next.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -161,45 +151,5 @@ impl PartitionRoute {
             epoch: partition.epoch.packed(),
             replicas: partition.descriptor.replica_set.iter().map(|(node, _)| node.0).collect(),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::state::LabelTarget;
-    use crate::wire::encode_as;
-
-    #[test]
-    fn messages_keep_their_bytes() {
-        let labels = BTreeMap::from([("k".to_owned(), "v".to_owned())]);
-        let name = "n".to_owned();
-        let data_address = "a".to_owned();
-        let rack = "r".to_owned();
-        let node =
-            NodeRoute { id: 1, name, data_address, rack, is_gone: true, labels: labels.clone() };
-        let partitions =
-            vec![(2, PartitionRoute { owner: Some(1), epoch: 9, replicas: vec![1, 4] })];
-        let stream = RouteUpdate::Stream {
-            id: 7,
-            name: "s".to_owned(),
-            labels,
-            partition_count: 3,
-            partitions,
-        };
-        let changes = vec![("k".to_owned(), None)];
-        let change = LabelChange {
-            target: LabelTarget::Stream("s".to_owned()),
-            replaces_all: false,
-            changes,
-        };
-
-        let updates = encode_as(11, &vec![RouteUpdate::Node(node), stream]);
-        let request = encode_as(11, &LookupV11::SetLabels(change));
-
-        let node = b"\x00\x01\x01n\x01a\x01r\x01\x01\x01k\x01v";
-        let stream = b"\x01\x07\x01s\x01\x01k\x01v\x03\x01\x02\x01\x01\x09\x02\x01\x04";
-        assert_eq!(updates, [&b"\x0b\x02"[..], node, stream].concat());
-        assert_eq!(request, b"\x0b\x01\x01\x01s\x00\x01\x01k\x00");
     }
 }

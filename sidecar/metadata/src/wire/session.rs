@@ -1,5 +1,5 @@
-//! The messages of a session between a node and a voter: registration, pushes, reports, lease
-//! renewals and lookups.
+//! The messages of a session between a node and a voter: registration, pushes, reports and lease
+//! renewals.
 //!
 //! Every state change carries the `(lineage, index)` of the metadata that it belongs to, and an
 //! older one is dropped (I8).
@@ -8,9 +8,10 @@ pub mod health;
 
 use serde::{Deserialize, Serialize};
 
-use crate::state::ReplicaFault;
+use super::grant_ranges::GrantRanges;
 pub use crate::state::position::MetadataPoint;
-use crate::status::{NodeLoad, QuorumStatus};
+use crate::state::{CompactionConfig, DirectoryHistory, Inventory, ReplicaFault, Stamp};
+use crate::status::NodeLoad;
 
 /// The maximum number of grants in one push. A larger set is split into pushes with the same
 /// metadata position.
@@ -26,10 +27,18 @@ pub struct PartitionKey {
 }
 
 /// A message from a node on the control connection.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
 pub enum FromNode {
+    /// Asks any voter, leader or not, whether it knows a later stamp of the node's directory. This
+    /// starts no session.
+    Check(DirectoryHistory),
     /// Registers the node, or updates the addresses of its current incarnation.
     Register(Registration),
+    /// The directory's streams, at the start of a session. Only recovered voters of the newest
+    /// wire version get this.
+    Inventory(Inventory),
+    /// The directory has made this stamp durable.
+    Advanced(Stamp),
     /// The node has applied every push up to this position.
     Applied(MetadataPoint),
     /// The results of activating grants, and later events of their epochs.
@@ -66,6 +75,12 @@ pub struct Registration {
     pub admin_address: String,
     /// The node's rack, or empty if it is unknown.
     pub rack: String,
+    /// The proof that the data directory is not stale.
+    pub history: DirectoryHistory,
+    /// The node's host, which may be empty.
+    pub host: String,
+    /// The node's newest wire version.
+    pub version: u8,
 }
 
 /// The state of a grant on its node.
@@ -199,18 +214,31 @@ pub enum GrantReportOutcome {
 }
 
 /// A message from a voter on the control connection.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[expect(missing_docs, reason = "internal to the sidecar")]
 pub enum FromVoter {
+    /// The directory contains every stamp that this voter knows.
+    NotBehind,
+    /// The directory is a stale copy, and must take a new storage id.
+    Behind,
+    /// Another process has a live session under this name, and serves at `address`.
+    InUse { address: String },
     /// The registration has committed, and pushes follow.
     Registered(Registered),
     /// This voter is not the leader.
     NotLeading(NotLeading),
     /// The registration was refused. A retry helps only if the refusal says so.
     Refused(RegistrationRefusal),
+    /// The new settings of compacted streams, before the push that needs them.
+    Compaction { at: MetadataPoint, streams: Vec<(u128, CompactionConfig)> },
+    /// All streams that are being restored, before any push with their grants.
+    Restoring { at: MetadataPoint, streams: Vec<u128> },
+    /// All streams of the node's replicas that the metadata does not know.
+    Unclaimed(Vec<u128>),
     /// A change to the node's grants.
     Push(Push),
     /// Requests promises for new terms, each with its descriptor. One message can carry thousands.
-    Promise(Vec<GrantFrame>),
+    Promise(GrantRanges),
     /// New addresses of other nodes. The addresses of unlisted nodes stay valid.
     Peers(Vec<Peer>),
     /// The streams from [`FromNode::Holds`] whose deletion has committed. No other message makes a
@@ -253,6 +281,8 @@ pub struct Registered {
     /// was sent, and is valid once the node has applied this position. If `None`, the node must
     /// renew first.
     pub lease_at: Option<MetadataPoint>,
+    /// The incarnation that the registration has assigned.
+    pub incarnation: u64,
 }
 
 /// The response of a voter that is not the leader.
@@ -300,8 +330,8 @@ pub enum RegistrationRefusal {
     },
 }
 
-/// An update of a node's grants.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+/// An update of a node's grants. They are sent as [ranges](super::grant_ranges).
+#[derive(Clone, Debug, PartialEq)]
 pub struct Push {
     /// The metadata position that the node reaches with the last part of the push.
     pub at: MetadataPoint,
@@ -312,7 +342,7 @@ pub struct Push {
 }
 
 /// The content of a push.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum GrantChange {
     /// A part of the full set of grants. The node releases any grant that no part lists.
     Full(Vec<GrantFrame>),
@@ -454,32 +484,6 @@ pub enum RenewalOutcome {
     DeclaredGone,
     /// No majority confirmed this leader in time, and no other leader is known. Retry.
     Later,
-}
-
-/// A query that any voter answers from its applied state.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Lookup {
-    /// The owners of a stream's partitions.
-    Stream {
-        /// The stream's name.
-        name: String,
-    },
-    /// The voter's view of the quorum.
-    Quorum,
-}
-
-/// The response to a [`Lookup`].
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum LookupAnswer {
-    /// The stream's owners.
-    Stream(StreamOwners),
-    /// The stream does not exist.
-    UnknownStream {
-        /// The metadata position at which the stream does not exist.
-        at: MetadataPoint,
-    },
-    /// The voter's view of the quorum.
-    Quorum(Box<QuorumStatus>),
 }
 
 /// The owners of a stream's partitions.

@@ -1,7 +1,4 @@
-//! The messages of wire version 17: transactions.
-//!
-//! On the data port, their frames have the layout in `data.rs`. An acknowledgement or a refusal is
-//! an ordinary `Response` of version 11.
+//! The data port's calls on transactions, and their results.
 
 #![expect(missing_docs, reason = "internal to the sidecar")]
 
@@ -14,9 +11,7 @@ use super::consumers::GroupCall;
 use super::data::AppendRequest;
 use super::reads::Origin;
 use super::session::PartitionKey;
-use super::version::{VERSION_17, VERSION_18};
 use crate::millis::millis;
-use crate::state::Refusal;
 
 /// The most transactions in one response.
 pub const LISTED_MAX: usize = 256;
@@ -24,7 +19,7 @@ pub const LISTED_MAX: usize = 256;
 const NAMED_STREAMS_MAX: usize = 16;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum RequestV17 {
+pub enum TransactionRequest {
     /// Has the voters create the stream of the coordinators. Any node serves this.
     CreateCoordinators,
     Coordinator(PartitionKey, CoordinatorCall),
@@ -32,7 +27,6 @@ pub enum RequestV17 {
     Append {
         claim: Claim,
         request: AppendRequest,
-        encoding: u8,
     },
     Participant(PartitionKey, ParticipantCall),
 }
@@ -57,12 +51,12 @@ pub enum CoordinatorCall {
     List {
         after: String,
     },
-    /// Aborts this transaction of the id, unless it is decided. Only for nodes of version 18.
+    /// Aborts this transaction of the id, unless it is decided.
     Abort {
         name: String,
         transaction: (u64, u32),
     },
-    /// Hands the id over to a user. Only for nodes of version 18.
+    /// Hands the id over to a user.
     Assign {
         name: String,
         user: String,
@@ -116,7 +110,7 @@ pub struct JoinedPartition {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ResponseV17 {
+pub enum TransactionResponse {
     Done,
     Started {
         producer: u64,
@@ -194,40 +188,6 @@ pub enum TransactionState {
     Aborting,
 }
 
-/// A node's request on a lookup connection. Any voter answers it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum LookupV17 {
-    CreateCoordinators,
-    IsDeleted { stream: u128 },
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum LookupAnswerV17 {
-    /// The coordinators exist, or the stream has a tombstone.
-    Yes,
-    Refused(Refusal),
-    /// This voter does not know. Ask another, or ask again.
-    Unknown,
-}
-
-impl RequestV17 {
-    /// Returns the oldest wire version whose nodes understand the request.
-    pub fn version(&self) -> u8 {
-        match self {
-            RequestV17::Coordinator(
-                _,
-                CoordinatorCall::Abort { .. } | CoordinatorCall::Assign { .. },
-            ) => VERSION_18,
-            RequestV17::Participant(_, ParticipantCall::Store { call, .. })
-                if call.has_epochs() =>
-            {
-                VERSION_18
-            }
-            _ => VERSION_17,
-        }
-    }
-}
-
 impl Claim {
     pub fn new(name: String, user: Option<String>, session: Session, joining: Joining) -> Claim {
         let joining = match joining {
@@ -290,27 +250,5 @@ impl TransactionSummary {
             timeout_ms: millis(status.timeout),
             partitions: status.participants.len() as u64,
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::wire::encode_as;
-
-    #[test]
-    fn messages_keep_their_bytes() {
-        let key = PartitionKey { stream: 7, index: 3 };
-        let claim = Claim::new("t".into(), Some("u".into()), Session::new(5, 6), Joining::Begin);
-        let participants = vec![JoinedPartition { key, stream: "s".into() }];
-        let join = RequestV17::Coordinator(key, CoordinatorCall::Join { claim, participants });
-        let end = ParticipantCall::end(TransactionId::new(5, 9), Decision::Commit);
-        let ended = Ended { has_committed: true, next: (5, 7), unfinished: None };
-
-        let claim = [1, b't', 1, 1, b'u', 5, 6, 2];
-        let join_bytes = [&[17, 1, 7, 3, 1][..], &claim, &[1, 7, 3, 1, b's']].concat();
-        assert_eq!(encode_as(17, &join), join_bytes);
-        assert_eq!(encode_as(17, &RequestV17::Participant(key, end)), [17, 3, 7, 3, 3, 5, 9, 1]);
-        assert_eq!(encode_as(17, &ResponseV17::Ended(ended)), [17, 3, 1, 5, 7, 0]);
     }
 }

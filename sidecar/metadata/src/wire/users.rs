@@ -1,5 +1,4 @@
-//! A client's token and a node's copy of the users (wire version 13), and the offer of that copy to
-//! recovered voters (wire version 18).
+//! A client's token, a node's copy of the users, and the offer of that copy to recovered voters.
 
 #![expect(missing_docs, reason = "internal to the sidecar")]
 
@@ -21,12 +20,9 @@ pub struct Login {
     pub token: String,
 }
 
-/// A node's request on a lookup connection.
+/// One message of the feed of users. `None` is a heartbeat.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum LookupV13 {
-    /// Turns the connection into a feed of `Option<UserTable>`. `None` is a heartbeat.
-    WatchUsers { known: TableVersion },
-}
+pub struct UserUpdate(pub Option<UserTable>);
 
 /// The lineage of a table, and the log index of its last change.
 pub type TableVersion = (u64, u64);

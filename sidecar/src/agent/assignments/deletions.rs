@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use palisade_engine::id::StreamId;
 use palisade_sidecar_metadata::host::task::spawn_blocking;
-use palisade_sidecar_metadata::wire::encode_as;
 use palisade_sidecar_metadata::wire::session::health::LISTED_DELETIONS_MAX;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
@@ -119,7 +118,7 @@ impl Deletions {
         };
         let Some(list) = list else { return Ok(()) };
         let path = directory.join(FILE_NAME);
-        let content = encode_as(VERSION, &list);
+        let content = state_file::encode(VERSION, &list);
         spawn_blocking(move || state_file::replace(&path, MAGIC, &content)).await??;
         let mut state = lock(&self.state);
         state.has_unstored_change = state.list != list;

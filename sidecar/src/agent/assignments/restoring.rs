@@ -10,7 +10,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use palisade_sidecar_metadata::host::task::spawn_blocking;
 use palisade_sidecar_metadata::wire::data::DataError;
-use palisade_sidecar_metadata::wire::encode_as;
 use palisade_sidecar_metadata::wire::session::MetadataPoint;
 use serde::{Deserialize, Serialize};
 
@@ -90,7 +89,7 @@ impl RestoringStreams {
             return;
         }
         let path = self.path.clone();
-        let content = encode_as(VERSION, &list);
+        let content = state_file::encode(VERSION, &list);
         let storing = spawn_blocking(move || state_file::replace(&path, MAGIC, &content));
         match storing.await.unwrap_or_else(|error| Err(error.into())) {
             Ok(()) => *stored = list,

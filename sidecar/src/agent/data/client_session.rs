@@ -9,11 +9,7 @@ use palisade_engine::io::transport::{Connection, DetachedConnection};
 use palisade_sidecar_metadata::net::connection_limit::ConnectionSlot;
 use palisade_sidecar_metadata::security::{Action, Caller};
 use palisade_sidecar_metadata::stop_flag::raised;
-use palisade_sidecar_metadata::wire::data::head_as;
-use palisade_sidecar_metadata::wire::discovery::{ADVERTISED_NODES_MAX, ToClient};
-use palisade_sidecar_metadata::wire::encode_as;
-use palisade_sidecar_metadata::wire::encoded::ResponseV11;
-use palisade_sidecar_metadata::wire::version::{VERSION_10, VERSION_11};
+use palisade_sidecar_metadata::wire::data::{ADVERTISED_NODES_MAX, Response, UNTRACKED};
 use tokio::sync::{Notify, mpsc};
 
 use super::requests::{Requests, RequestsEnd};
@@ -80,7 +76,7 @@ impl<C: Connection> ClientSession<C> {
         let responses = Responses::new(admitted);
         if let Some(number) = attached {
             let shards = u32::try_from(port.engine.shards()).expect("there are few shards");
-            responses.push_frame(&head_as(VERSION_11, number, &ResponseV11::Attached { shards }));
+            responses.respond(number, Response::Attached { shards });
         }
         let watch_nodes = Notify::new();
         let mut stopping = port.service.context.lifecycle().watch_stop();
@@ -125,7 +121,7 @@ async fn send_node_lists(
         };
         if addresses != sent && caller.check(Action::FindNodes).is_ok() {
             sent.clone_from(&addresses);
-            responses.push_frame(&encode_as(VERSION_10, &ToClient::Nodes(addresses)));
+            responses.respond(UNTRACKED, Response::Nodes(addresses));
         }
         if peers.changed().await.is_err() {
             return std::future::pending().await;

@@ -2,20 +2,17 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use palisade_engine::error::{AppendError, BatchError, ReadError};
 use palisade_engine::id::Offset;
 use palisade_engine::io::clock::WallTime;
 use palisade_engine::{
-    AppendOptions, Appended, Durability, Encoding, Producer, ReadAnswer, RecordBatch, RecordLayout,
-    StoredBatch, Watermarks,
+    AppendOptions, Appended, Durability, Producer, ReadAnswer, StoredBatch, Watermarks,
 };
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::wire::data;
 use palisade_sidecar_metadata::wire::data::{
-    AppendRequest, BatchHead, DataError, READ_BYTES_MAX, Response,
+    AppendRequest, BatchFormat, BatchHead, DataError, Response,
 };
-use palisade_sidecar_metadata::wire::encoded::BatchFormat;
 
 use super::outbox::Batches;
 
@@ -108,70 +105,32 @@ pub(crate) fn batch_refused(error: BatchError) -> DataError {
     }
 }
 
-/// Converts a read result. The batch payloads follow the header without being copied, unless the
-/// client is older than wire version 11 and they are not plain.
+/// Converts a read result. The batches' payloads follow the head without being copied.
 pub(super) fn read_answer(
-    answer: ReadAnswer,
+    answer: &ReadAnswer,
     metadata_age: Option<Duration>,
-    is_v11: bool,
-) -> Result<(Response, Batches), DataError> {
-    let mut heads = Vec::with_capacity(answer.batches.len());
-    let mut batches = Batches::default();
-    let mut next_offset = answer.next_offset;
-    let mut decoded_bytes = 0;
-    for batch in answer.batches {
-        let needs_decoding = !is_v11 && batch.encoding() != Encoding::default();
-        let (payload, payload_crc) = match needs_decoding.then(|| values_of(&batch)) {
-            None => (batch.payload(), batch.header().payload_crc),
-            Some(Err(error)) if heads.is_empty() => return Err(error),
-            Some(Ok((payload, crc))) if decoded_bytes < READ_BYTES_MAX => {
-                decoded_bytes += payload.len();
-                (payload, crc)
-            }
-            Some(_) => {
-                next_offset = batch.base_offset();
-                break;
-            }
-        };
-        heads.push(BatchHead {
-            base_offset: batch.base_offset().0,
-            records: batch.records(),
-            epoch: batch.epoch().packed(),
-            append_time_us: batch.append_time().0,
-            payload_bytes: u32::try_from(payload.len()).expect("a batch is bounded"),
-            payload_crc,
-        });
-        let encoding = batch.encoding().to_byte();
-        let client_time_us = batch.client_time().0;
-        batches.formats.push(BatchFormat { encoding, client_time_us });
-        batches.payloads.push(payload);
-    }
-    let response = Response::Read(data::ReadAnswer {
-        batches: heads,
-        next_offset: next_offset.0,
+) -> (data::ReadAnswer, Batches) {
+    let head_of = |batch: &StoredBatch| BatchHead {
+        base_offset: batch.base_offset().0,
+        records: batch.records(),
+        epoch: batch.epoch().packed(),
+        append_time_us: batch.append_time().0,
+        payload_bytes: u32::try_from(batch.payload().len()).expect("a batch is bounded"),
+        payload_crc: batch.header().payload_crc,
+    };
+    let format_of = |batch: &StoredBatch| BatchFormat {
+        encoding: batch.encoding().to_byte(),
+        client_time_us: batch.client_time().0,
+    };
+    let converted = data::ReadAnswer {
+        batches: answer.batches.iter().map(head_of).collect(),
+        next_offset: answer.next_offset.0,
         watermarks: watermarks(answer.watermarks),
         metadata_age_ms: metadata_age.map_or(u64::MAX, millis),
-    });
-    Ok((response, batches))
-}
-
-/// Encodes the values of a batch as a plain payload, and returns it with its checksum.
-fn values_of(batch: &StoredBatch) -> Result<(Bytes, u32), DataError> {
-    let layout = batch.encoding().layout;
-    if !matches!(layout, RecordLayout::Plain | RecordLayout::Keyed) {
-        let what = if layout == RecordLayout::Opaque { "opaque" } else { "compacted" };
-        let reason = format!(
-            "the batch at offset {} is {what}, and needs a newer client",
-            batch.base_offset()
-        );
-        return Err(DataError::Malformed { reason });
-    }
-    let mut plain = RecordBatch::builder();
-    let batch = batch.whole();
-    let mut records = batch.full_records().map_err(batch_refused)?;
-    records.try_for_each(|(_, record)| plain.push(record.value())).map_err(batch_refused)?;
-    let plain = plain.finish();
-    Ok((plain.shared_payload().clone(), plain.payload_crc()))
+        formats: answer.batches.iter().map(format_of).collect(),
+    };
+    let payloads = answer.batches.iter().map(StoredBatch::payload).collect();
+    (converted, Batches { payloads, permit: None })
 }
 
 /// Converts a read error. `has_others` says whether the partition has other replicas.

@@ -16,8 +16,7 @@ use palisade_sidecar_metadata::wire::frame::HELLO_BYTES_MAX;
 use palisade_sidecar_metadata::wire::hello::{HelloAnswer, HelloRefusal, Lane, Welcome};
 use palisade_sidecar_metadata::wire::port::Port;
 use palisade_sidecar_metadata::wire::users::Login;
-use palisade_sidecar_metadata::wire::version::{NEWEST_VERSION, VERSION_10, VERSION_13};
-use palisade_sidecar_metadata::wire::{WireError, decode_as};
+use palisade_sidecar_metadata::wire::{HELLO_VERSION, NEWEST_VERSION, WireError, decode, encode};
 
 use super::client_session::Client;
 use super::member_requests::MemberRequest;
@@ -59,15 +58,15 @@ impl Handshake<'_> {
             drop(slot);
             return serve_replica(port, connection, hello).await.map(|()| None);
         }
-        if let Ok(PeerRequest::Compare { from, .. }) = decode_as(VERSION_10, &hello) {
+        if let Ok(request @ PeerRequest::Compare { from, .. }) = decode(&hello) {
             // A false comparison would make this node give up its replicas.
             let peer = connection.peer_identity();
             let name = service.peers.known_name(from);
             let checked = service.access.security().check_member(&peer, name.as_deref());
             checked
                 .map_err(|error| ConnectionError::Refused(unauthenticated(&connection, &error)))?;
-            if let Some(answer) = rollback::answer_peer(&service.context, &hello) {
-                connection.send(vec![answer.into()]).await?;
+            if let Some(answer) = rollback::answer_peer(&service.context, request) {
+                connection.send(vec![encode(&answer).into()]).await?;
                 return Ok(None);
             }
         }
@@ -106,7 +105,7 @@ async fn open<C: Connection>(
     let accepted = SecureConnection::accept(connection, service.access.security().tls()).await;
     let connection = accepted.inspect_err(|error| log_refusal(peer, error))?;
     let first = receive_small(&connection).await?;
-    Ok(match decode_as(VERSION_13, &first) {
+    Ok(match decode(&first) {
         Ok(Login { token }) => {
             Opened { hello: receive_small(&connection).await?, token: Some(token), connection }
         }
@@ -174,8 +173,8 @@ async fn answer_hello(
         Ok((number, ..)) => (number, Err(HelloRefusal::Lane { asked: Lane::Control })),
         // A client of another release learns this node's wire version from the first byte of the
         // response.
-        Err(WireError::Version { found, supported }) => {
-            (0, Err(HelloRefusal::Version { yours: found, mine: supported }))
+        Err(WireError::UnknownMessage { version }) => {
+            (0, Err(HelloRefusal::Version { yours: version, mine: HELLO_VERSION }))
         }
         Err(error) => return Err(error.into()),
     };

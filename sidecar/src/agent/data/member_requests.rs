@@ -2,11 +2,9 @@
 
 use palisade_engine::io::transport::Connection;
 use palisade_sidecar_metadata::wire::frame::MESSAGE_BYTES_MAX;
-use palisade_sidecar_metadata::wire::pre_vote::PreVote;
+use palisade_sidecar_metadata::wire::pre_vote::{Consents, PreVote, PreVoteAccepted, Questions};
 use palisade_sidecar_metadata::wire::probe::{PADDING_BYTES, Probe, ProbeAnswer};
-use palisade_sidecar_metadata::wire::session::PartitionKey;
-use palisade_sidecar_metadata::wire::version::{VERSION_15, VERSION_16, VERSION_17};
-use palisade_sidecar_metadata::wire::{WireError, decode_as, encode_as};
+use palisade_sidecar_metadata::wire::{WireError, decode, encode};
 
 use super::server::ConnectionError;
 use super::shard_port::ShardPort;
@@ -20,8 +18,8 @@ pub(super) enum MemberRequest {
 impl MemberRequest {
     /// Decodes the first frame of a connection.
     pub(super) fn decode(frame: &[u8]) -> Option<MemberRequest> {
-        let probe = decode_as(VERSION_15, frame).map(MemberRequest::Probe);
-        probe.or_else(|_| decode_as(VERSION_16, frame).map(MemberRequest::PreVote)).ok()
+        let probe = decode(frame).map(MemberRequest::Probe);
+        probe.or_else(|_| decode(frame).map(MemberRequest::PreVote)).ok()
     }
 
     pub(super) async fn answer(
@@ -52,25 +50,25 @@ async fn answer_probe(
         reaches_you: health.reachability().note_probed_by(from),
         can_write: health.report().can_write(port.service.context.timings().unresponsive()),
     };
-    connection.send(vec![encode_as(VERSION_15, &answer).into()]).await?;
+    connection.send(vec![encode(&answer).into()]).await?;
     let padding = connection.receive_up_to(PADDING_BYTES).await?.ok_or(WireError::Closed)?;
     connection.send(vec![padding]).await?;
     let ports = health.client_ports().announce_to(from);
-    connection.send(vec![encode_as(VERSION_16, &ports).into()]).await?;
+    connection.send(vec![encode(&ports).into()]).await?;
     let reached = health.reachability().reached();
-    Ok(connection.send(vec![encode_as(VERSION_17, &reached).into()]).await?)
+    Ok(connection.send(vec![encode(&reached).into()]).await?)
 }
 
 async fn answer_pre_vote(
     connection: &impl Connection,
     port: &ShardPort,
 ) -> Result<(), ConnectionError> {
-    connection.send(vec![encode_as(VERSION_16, &()).into()]).await?;
+    connection.send(vec![encode(&PreVoteAccepted).into()]).await?;
     let frame = connection.receive_up_to(MESSAGE_BYTES_MAX).await?.ok_or(WireError::Closed)?;
-    let keys: Vec<PartitionKey> = decode_as(VERSION_16, &frame)?;
+    let Questions(keys) = decode(&frame)?;
     let partitions: Vec<_> = keys.into_iter().map(partition_id).collect();
     let context = &port.service.context;
     let next_round = port.runtime.sleep(context.timings().renew / 2);
     let consents = context.owners().consents(&partitions, next_round).await;
-    Ok(connection.send(vec![encode_as(VERSION_16, &consents).into()]).await?)
+    Ok(connection.send(vec![encode(&Consents(consents)).into()]).await?)
 }

@@ -8,9 +8,8 @@ use palisade_engine::{Epoch, PartitionId};
 use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::wire::data::DataError;
-use palisade_sidecar_metadata::wire::session::{
-    Lookup, LookupAnswer, MetadataPoint, PartitionOwner, StreamOwners,
-};
+use palisade_sidecar_metadata::wire::lookup::{Lookup, LookupAnswer};
+use palisade_sidecar_metadata::wire::session::{MetadataPoint, PartitionOwner, StreamOwners};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
@@ -28,7 +27,7 @@ const LOCAL_ANSWER_PERIOD: Duration = Duration::from_millis(500);
 #[derive(Debug)]
 pub(crate) struct QueuedLookup {
     stream: String,
-    reply: oneshot::Sender<Result<StreamOwners, DataError>>,
+    response: oneshot::Sender<Result<StreamOwners, DataError>>,
 }
 
 /// The sending side of the lookup queue.
@@ -44,8 +43,8 @@ impl OwnerLookups {
 
     /// Looks up the owners of a stream's partitions. Any thread may call this.
     pub(crate) async fn ask(&self, stream: String) -> Result<StreamOwners, DataError> {
-        let (reply, answer) = oneshot::channel();
-        match self.0.try_send(QueuedLookup { stream, reply }) {
+        let (response, answer) = oneshot::channel();
+        match self.0.try_send(QueuedLookup { stream, response }) {
             Ok(()) => answer.await.unwrap_or(Err(DataError::Stopping)),
             Err(mpsc::error::TrySendError::Full(_)) => Err(DataError::Busy { retry_after_ms: 50 }),
             Err(mpsc::error::TrySendError::Closed(_)) => Err(DataError::Stopping),
@@ -83,7 +82,7 @@ pub(crate) async fn run(
         let answer = voters.ask(context, quorum, peers, stream.clone()).await;
         for lookup in waiting.extract_if(.., |lookup| lookup.stream == stream) {
             // The client may have disconnected.
-            drop(lookup.reply.send(answer.clone()));
+            drop(lookup.response.send(answer.clone()));
         }
     }
 }
@@ -206,7 +205,7 @@ fn mark_uncertain(answer: &mut LookupAnswer, own: Option<u32>) {
             reported.owners.retain(|owner| Some(owner.node) != own);
         }
         LookupAnswer::UnknownStream { at } => *at = MetadataPoint::default(),
-        LookupAnswer::Quorum(_) => {}
+        _ => {}
     }
 }
 
@@ -239,7 +238,7 @@ fn merge(answer: LookupAnswer, own: Option<StreamOwners>) -> Result<StreamOwners
             Err(DataError::Unavailable { reason: reason.to_owned() })
         }
         (LookupAnswer::UnknownStream { at }, None) => Err(DataError::UnknownStream { at }),
-        (LookupAnswer::Quorum(_), own) => own.ok_or_else(no_voter_answers),
+        (_, own) => own.ok_or_else(no_voter_answers),
     }
 }
 

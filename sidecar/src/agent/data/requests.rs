@@ -15,28 +15,21 @@ use palisade_engine::{BATCH_BYTES_MAX, Encoding, Partition, RecordBatch};
 use palisade_sidecar_metadata::net::connection_limit::ConnectionSlot;
 use palisade_sidecar_metadata::security::{AUDIT_TARGET, Action, Caller};
 use palisade_sidecar_metadata::state::{GROUPS_SUFFIX, StreamRole, TRANSACTIONS_STREAM};
+use palisade_sidecar_metadata::wire::WireError;
 use palisade_sidecar_metadata::wire::consumers::{ConsumerCall, ConsumerRequest, QueueCall};
 use palisade_sidecar_metadata::wire::data::{
     AppendRequest, DataError, Durability, PREFIX_BYTES, READ_BYTES_MAX, ReadRequest, Request,
-    Response, split_as,
+    Response, number_of, split,
 };
-use palisade_sidecar_metadata::wire::discovery::FromClient;
-use palisade_sidecar_metadata::wire::encoded::{Reply, RequestV11, split_request};
-use palisade_sidecar_metadata::wire::reads::{
-    Bounds, Guarantee, Origin, RequestV14, SharedRead, Transfer,
-};
+use palisade_sidecar_metadata::wire::reads::{Guarantee, Origin, SharedRead, Transfer};
 use palisade_sidecar_metadata::wire::session::PartitionKey;
 use palisade_sidecar_metadata::wire::transactions::{
-    Claim, CoordinatorCall, ParticipantCall, RequestV17,
+    Claim, CoordinatorCall, ParticipantCall, TransactionRequest,
 };
-use palisade_sidecar_metadata::wire::version::{
-    VERSION_10, VERSION_11, VERSION_12, VERSION_14, VERSION_17,
-};
-use palisade_sidecar_metadata::wire::{WireError, decode_as};
 use tokio::sync::{Mutex, Notify, OwnedSemaphorePermit, Semaphore};
 
 use super::convert::{batch_refused, options_of};
-use super::outbox::{Batches, Ticket};
+use super::outbox::Batches;
 use super::responses::{Pending, REQUESTS_IN_FLIGHT_MAX, Responses};
 use super::server::ConnectionError;
 use super::shard_port::ShardPort;
@@ -115,60 +108,35 @@ impl<'a, C: Connection> Requests<'a, C> {
                 admitted.touch();
             }
             let is_first = std::mem::take(&mut may_attach);
-            if frame.first() == Some(&VERSION_10) {
-                let FromClient::WatchNodes = decode_as(VERSION_10, &frame)?;
-                watch_nodes.notify_one();
-                continue;
-            }
-            if frame.first() == Some(&VERSION_12) {
-                let (number, request, _) = split_as(VERSION_12, frame)?;
-                self.discard(unread_bytes).await?;
-                let ticket = Ticket { number, is_v11: true };
-                if let Err(error) = self.start_consumer_call(ticket, request, Origin::default()) {
-                    self.responses.respond(ticket, Response::Failed(error));
+            let (number, request, payload) = match split(frame.clone()) {
+                Err(error @ WireError::UnknownMessage { .. })
+                    if let Some(number) = number_of(&frame) =>
+                {
+                    self.discard(unread_bytes).await?;
+                    let refusal = DataError::Malformed { reason: error.to_string() };
+                    self.responses.respond(number, Response::Rejected(refusal));
+                    continue;
                 }
-                continue;
-            }
-            if frame.first() == Some(&VERSION_14) {
-                let (number, request, payload) = split_as(VERSION_14, frame)?;
-                let payload =
-                    if unread_bytes > 0 { self.read(unread_bytes).await? } else { payload };
-                self.start_v14(Ticket { number, is_v11: true }, request, payload);
-                continue;
-            }
-            if frame.first() == Some(&VERSION_17) {
-                let (number, request, payload) = split_as(VERSION_17, frame)?;
-                let payload =
-                    if unread_bytes > 0 { self.read(unread_bytes).await? } else { payload };
-                let ticket = Ticket { number, is_v11: true };
-                if let Err(error) = self.start_v17(ticket, request, payload) {
-                    self.responses.respond(ticket, Response::Failed(error));
-                }
-                continue;
-            }
-            let is_v11 = frame.first() == Some(&VERSION_11);
-            let (number, request, payload) = split_request(frame)?;
-            let ticket = Ticket { number, is_v11 };
-            match request {
-                RequestV11::Attach { shard } if is_first && unread_bytes == 0 => {
+                request => request?,
+            };
+            let started = match request {
+                Request::Attach { shard } if is_first && unread_bytes == 0 => {
                     return Ok(RequestsEnd::Attach { shard: shard as usize, number });
                 }
-                RequestV11::Attach { .. } => {
-                    return Err(WireError::Unexpected { expected: "a data request" }.into());
+                Request::Append(request) if unread_bytes > 0 => {
+                    Box::pin(self.receive_append(number, &request, unread_bytes)).await?
                 }
-                RequestV11::Data { request: Request::Append(request), encoding }
-                    if unread_bytes > 0 =>
-                {
-                    let started =
-                        Box::pin(self.receive_append(ticket, &request, encoding, unread_bytes));
-                    if let Err(error) = started.await? {
-                        self.responses.respond(ticket, Response::Failed(error));
-                    }
+                Request::Transfer { .. } | Request::Transaction(_) if unread_bytes > 0 => {
+                    let payload = self.read(unread_bytes).await?;
+                    self.start(number, request, payload, watch_nodes)
                 }
-                RequestV11::Data { request, encoding } => {
+                request => {
                     self.discard(unread_bytes).await?;
-                    self.start(ticket, request, encoding, payload);
+                    self.start(number, request, payload, watch_nodes)
                 }
+            };
+            if let Err(error) = started {
+                self.responses.respond(number, Response::Failed(error));
             }
         }
     }
@@ -203,18 +171,16 @@ impl<'a, C: Connection> Requests<'a, C> {
     /// Receives the payload of a large append, and submits it.
     async fn receive_append(
         &mut self,
-        ticket: Ticket,
+        number: u64,
         request: &AppendRequest,
-        encoding: u8,
         payload_bytes: usize,
     ) -> Result<Result<(), DataError>, ConnectionError> {
-        let checked =
-            self.check_append(ticket, request, encoding, payload_bytes).and_then(|checked| {
-                let bytes = payload_bytes;
-                let bytes_max = BATCH_BYTES_MAX;
-                let too_large = batch_refused(BatchError::BatchTooLarge { bytes, bytes_max });
-                if bytes > bytes_max { Err(too_large) } else { Ok(checked) }
-            });
+        let checked = self.check_append(request, payload_bytes).and_then(|checked| {
+            let bytes = payload_bytes;
+            let bytes_max = BATCH_BYTES_MAX;
+            let too_large = batch_refused(BatchError::BatchTooLarge { bytes, bytes_max });
+            if bytes > bytes_max { Err(too_large) } else { Ok(checked) }
+        });
         let (partition, encoding) = match checked {
             Ok(checked) => checked,
             Err(error) => return self.discard(payload_bytes).await.map(|()| Err(error)),
@@ -228,24 +194,22 @@ impl<'a, C: Connection> Requests<'a, C> {
         let Some(reservation) = reservation else {
             // The append reports any error that has refused the reservation.
             let payload = self.read(payload_bytes).await?;
-            return Ok(self.append(ticket, &partition, request, encoding, payload));
+            return Ok(self.append(number, &partition, request, encoding, payload));
         };
         let reservation = self.stream.read_into(reservation).await?;
         let AppendRequest { records, payload_crc, .. } = *request;
         let append =
             reservation.commit_encoded(encoding, records, payload_crc, options_of(request));
         let append = append.map_err(batch_refused);
-        Ok(append.map(|append| self.responses.await_later(Pending::Append(ticket, append))))
+        Ok(append.map(|append| self.responses.await_later(Pending::Append(number, append))))
     }
 
     fn check_append(
         &self,
-        ticket: Ticket,
         request: &AppendRequest,
-        encoding: u8,
         payload_bytes: usize,
     ) -> Result<(Rc<Partition>, Encoding), DataError> {
-        self.check_access(ticket, request.partition, |stream| Action::Produce(stream))?;
+        self.check_access(request.partition, |stream| Action::Produce(stream))?;
         let partition = self.port.find_to_append(request.partition)?;
         // The jobs of a queue are restored by appends, and other jobs among them do no harm.
         if StreamRole::of(request.partition.stream) == StreamRole::Log {
@@ -255,31 +219,24 @@ impl<'a, C: Connection> Requests<'a, C> {
             let reason = "the owner reaches too few replicas, so nothing was appended".to_owned();
             return Err(DataError::Unavailable { reason });
         }
-        let encoding = Encoding::from_byte(encoding).map_err(batch_refused)?;
-        match self.port.check_role(&partition, encoding, payload_bytes) {
-            // A client of the first release cannot decode this refusal.
-            Err(DataError::Invalid { reason }) if !ticket.is_v11 => {
-                Err(DataError::Malformed { reason })
-            }
-            checked => checked.map(|()| (partition, encoding)),
-        }
+        let encoding = Encoding::from_byte(request.encoding).map_err(batch_refused)?;
+        self.port.check_role(&partition, encoding, payload_bytes)?;
+        Ok((partition, encoding))
     }
 
     /// Checks that the client may do `action` with the stream of a partition.
     fn check_access(
         &self,
-        ticket: Ticket,
         key: PartitionKey,
         action: impl FnOnce(&str) -> Action<'_>,
     ) -> Result<(), DataError> {
-        match (self.port.service.context.addresses().serves_clients(), ticket.is_v11) {
-            (true, _) if self.caller.is_unrestricted() => Ok(()),
-            (true, _) => self.check_right(self.port.lookup(key)?.name().stream.as_str(), action),
-            (false, true) => Err(DataError::ClientsRefused),
-            (false, false) => {
-                Err(DataError::Malformed { reason: DataError::ClientsRefused.to_string() })
-            }
+        if !self.port.service.context.addresses().serves_clients() {
+            return Err(DataError::ClientsRefused);
         }
+        if self.caller.is_unrestricted() {
+            return Ok(());
+        }
+        self.check_right(self.port.lookup(key)?.name().stream.as_str(), action)
     }
 
     fn check_open(&self, key: PartitionKey) -> Result<(), DataError> {
@@ -299,7 +256,7 @@ impl<'a, C: Connection> Requests<'a, C> {
 
     fn append(
         &self,
-        ticket: Ticket,
+        number: u64,
         partition: &Partition,
         request: &AppendRequest,
         encoding: Encoding,
@@ -308,7 +265,7 @@ impl<'a, C: Connection> Requests<'a, C> {
         let AppendRequest { records, payload_crc, .. } = *request;
         let batch = RecordBatch::from_encoded(encoding, payload, records, payload_crc);
         self.responses.append(
-            ticket,
+            number,
             partition,
             batch.map_err(batch_refused)?,
             options_of(request),
@@ -317,89 +274,81 @@ impl<'a, C: Connection> Requests<'a, C> {
     }
 
     /// Starts one request. When this returns, an append's position in the log order is fixed.
-    fn start(&self, ticket: Ticket, request: Request, encoding: u8, payload: Bytes) {
+    fn start(
+        &self,
+        number: u64,
+        request: Request,
+        payload: Bytes,
+        watch_nodes: &Notify,
+    ) -> Result<(), DataError> {
         match request {
             Request::Append(request) => {
-                let checked = self.check_append(ticket, &request, encoding, payload.len());
-                let started = checked.and_then(|(partition, encoding)| {
-                    self.append(ticket, &partition, &request, encoding, payload)
-                });
-                if let Err(error) = started {
-                    self.responses.respond(ticket, Response::Failed(error));
-                }
+                let (partition, encoding) = self.check_append(&request, payload.len())?;
+                self.append(number, &partition, &request, encoding, payload)
             }
-            Request::Read(request) => {
-                if let Err(error) = self.start_read(ticket, request, Guarantee::Complete) {
-                    self.responses.respond(ticket, Response::Failed(error));
-                }
+            Request::Read { request, guarantee } => self.start_read(number, request, guarantee),
+            Request::ReadShared(request) => self.start_shared_read(number, request),
+            Request::Bounds { partition, is_stale } => {
+                self.start_bounds(number, partition, is_stale)
             }
-            Request::Watermarks(key) => {
-                let reply = |bounds: Bounds| Response::Watermarks(bounds.watermarks).into();
-                if let Err(error) = self.start_bounds(ticket, key, false, reply) {
-                    self.responses.respond(ticket, Response::Failed(error));
-                }
+            Request::Owners { stream } => self.start_owner_lookup(number, stream),
+            Request::Consumer(request) => {
+                self.start_consumer_call(number, request, Origin::default())
             }
-            // Other nodes ask this during a self-election, so it is served even if clients are not.
-            Request::Owners { stream } => {
-                if let Err(error) = self.check_right(&stream, right_to_look_up) {
-                    return self.responses.respond(ticket, Response::Failed(error));
-                }
-                let lookups = self.port.service.lookups.clone();
-                let work = async move {
-                    let owners = lookups.ask(stream).await;
-                    (
-                        owners.map_or_else(Response::Failed, Response::Owners).into(),
-                        Batches::default(),
-                    )
-                };
-                self.responses.await_later(Pending::Other(ticket, Box::pin(work)));
+            Request::ConsumerWithOrigin { origin, request } => {
+                self.start_consumer_call(number, request, origin)
             }
-            Request::Hello(_) => {
-                let reason = "a connection may send only one hello".to_owned();
-                self.responses.respond(ticket, Response::Failed(DataError::Malformed { reason }));
+            Request::Transfer { partition, transfer } => {
+                self.start_transfer(number, partition, transfer, payload)
+            }
+            Request::Transaction(request) => self.start_transaction_call(number, *request, payload),
+            Request::WatchNodes => {
+                watch_nodes.notify_one();
+                Ok(())
+            }
+            Request::Ping => {
+                self.responses.respond(number, Response::Rejected(DataError::NotOwner));
+                Ok(())
+            }
+            Request::Hello(_) | Request::Attach { .. } => {
+                let reason = "this request may only open a connection".to_owned();
+                Err(DataError::Malformed { reason })
             }
         }
     }
 
-    fn start_v14(&self, ticket: Ticket, request: RequestV14, payload: Bytes) {
-        let started = match request {
-            RequestV14::Transfer { partition, transfer } => {
-                self.start_transfer(ticket, partition, transfer, payload)
-            }
-            RequestV14::Bounds { partition, is_stale } => {
-                self.start_bounds(ticket, partition, is_stale, Reply::Bounds)
-            }
-            RequestV14::Read { request, guarantee } => self.start_read(ticket, request, guarantee),
-            RequestV14::ReadShared(request) => self.start_shared_read(ticket, request),
-            RequestV14::WithOrigin { origin, request } => {
-                self.start_consumer_call(ticket, request, origin)
-            }
+    /// Other nodes ask this during a self-election, so it is served even if clients are not.
+    fn start_owner_lookup(&self, number: u64, stream: String) -> Result<(), DataError> {
+        self.check_right(&stream, right_to_look_up)?;
+        let lookups = self.port.service.lookups.clone();
+        let work = async move {
+            let owners = lookups.ask(stream).await;
+            (owners.map_or_else(Response::Failed, Response::Owners), Batches::default())
         };
-        if let Err(error) = started {
-            self.responses.respond(ticket, Response::Failed(error));
-        }
+        self.responses.await_later(Pending::Other(number, Box::pin(work)));
+        Ok(())
     }
 
     #[inline(never)]
-    fn start_v17(
+    fn start_transaction_call(
         &self,
-        ticket: Ticket,
-        request: RequestV17,
+        number: u64,
+        request: TransactionRequest,
         payload: Bytes,
     ) -> Result<(), DataError> {
         let server = self.transactions.clone();
         let user = self.caller.permissions().transactional_user();
         let as_user = |claim: Claim| Claim { user: user.clone().or(claim.user), ..claim };
         let work: LocalFuture<_> = match request {
-            RequestV17::CreateCoordinators => {
+            TransactionRequest::CreateCoordinators => {
                 if !self.port.service.context.addresses().serves_clients() {
                     return Err(DataError::ClientsRefused);
                 }
                 self.check_right(TRANSACTIONS_STREAM, |_| Action::Transact)?;
                 Box::pin(async move { server.create_coordinators().await })
             }
-            RequestV17::Coordinator(key, call) => {
-                self.check_access(ticket, key, |_| match call {
+            TransactionRequest::Coordinator(key, call) => {
+                self.check_access(key, |_| match call {
                     CoordinatorCall::Start { .. }
                     | CoordinatorCall::End { .. }
                     | CoordinatorCall::Abort { .. } => Action::Transact,
@@ -411,9 +360,8 @@ impl<'a, C: Connection> Requests<'a, C> {
                 let owner = self.caller.permissions().transactional_owner();
                 Box::pin(async move { server.coordinate(key, call, user, owner).await })
             }
-            RequestV17::Append { claim, request, encoding } => {
-                let (partition, encoding) =
-                    self.check_append(ticket, &request, encoding, payload.len())?;
+            TransactionRequest::Append { claim, request } => {
+                let (partition, encoding) = self.check_append(&request, payload.len())?;
                 check_transactional(&claim, &request)?;
                 let batch = RecordBatch::from_encoded(
                     encoding,
@@ -428,8 +376,8 @@ impl<'a, C: Connection> Requests<'a, C> {
                     options_of(&request),
                 )
             }
-            RequestV17::Participant(key, mut call) => {
-                self.check_access(ticket, key, |stream| match call {
+            TransactionRequest::Participant(key, mut call) => {
+                self.check_access(key, |stream| match call {
                     ParticipantCall::Store { .. } | ParticipantCall::Pending { .. } => {
                         Action::Consume(stream)
                     }
@@ -442,21 +390,20 @@ impl<'a, C: Connection> Requests<'a, C> {
                 Box::pin(async move { server.participate(key, call).await })
             }
         };
-        let respond = async move {
-            (work.await.unwrap_or_else(|error| Response::Failed(error).into()), Batches::default())
-        };
-        self.responses.await_later(Pending::Other(ticket, Box::pin(respond)));
+        let respond =
+            async move { (work.await.unwrap_or_else(Response::Failed), Batches::default()) };
+        self.responses.await_later(Pending::Other(number, Box::pin(respond)));
         Ok(())
     }
 
     fn start_transfer(
         &self,
-        ticket: Ticket,
+        number: u64,
         key: PartitionKey,
         transfer: Transfer,
         payload: Bytes,
     ) -> Result<(), DataError> {
-        self.check_access(ticket, key, |stream| match transfer {
+        self.check_access(key, |stream| match transfer {
             Transfer::Export { .. } | Transfer::ExportRaw { .. } | Transfer::StableOffset => {
                 Action::Consume(stream)
             }
@@ -465,34 +412,33 @@ impl<'a, C: Connection> Requests<'a, C> {
         })?;
         let work =
             transfers::serve(self.port.clone(), (key, transfer, payload), self.read_budget.clone());
-        self.responses.await_later(Pending::Other(ticket, work));
+        self.responses.await_later(Pending::Other(number, work));
         Ok(())
     }
 
     fn start_bounds(
         &self,
-        ticket: Ticket,
+        number: u64,
         key: PartitionKey,
         is_stale: bool,
-        reply: fn(Bounds) -> Reply,
     ) -> Result<(), DataError> {
-        self.check_access(ticket, key, |stream| Action::Describe(stream))?;
+        self.check_access(key, |stream| Action::Describe(stream))?;
         let port = self.port.clone();
         let work = async move {
             let bounds = port.bounds(key, is_stale).await;
-            (bounds.map_or_else(|error| Response::Failed(error).into(), reply), Batches::default())
+            (bounds.map_or_else(Response::Failed, Response::Bounds), Batches::default())
         };
-        self.responses.await_later(Pending::Other(ticket, Box::pin(work)));
+        self.responses.await_later(Pending::Other(number, Box::pin(work)));
         Ok(())
     }
 
     fn start_consumer_call(
         &self,
-        ticket: Ticket,
+        number: u64,
         request: ConsumerRequest,
         origin: Origin,
     ) -> Result<(), DataError> {
-        self.check_access(ticket, request.partition, |stream| match request.call {
+        self.check_access(request.partition, |stream| match request.call {
             ConsumerCall::Queue(QueueCall::Status) | ConsumerCall::IsKafkaTopic => {
                 Action::Describe(stream)
             }
@@ -517,16 +463,16 @@ impl<'a, C: Connection> Requests<'a, C> {
         let work = async move {
             let _slot = slot;
             match consumer_calls::serve(&port, request, origin, budget).await {
-                Ok((response, batches)) => (Reply::Consumer(response), batches),
-                Err(error) => (Response::Failed(error).into(), Batches::default()),
+                Ok((response, batches)) => (Response::Consumer(response), batches),
+                Err(error) => (Response::Failed(error), Batches::default()),
             }
         };
-        self.responses.await_later(Pending::Other(ticket, Box::pin(work)));
+        self.responses.await_later(Pending::Other(number, Box::pin(work)));
         Ok(())
     }
 
-    fn start_shared_read(&self, ticket: Ticket, request: SharedRead) -> Result<(), DataError> {
-        self.check_access(ticket, request.partition, |stream| Action::Consume(stream))?;
+    fn start_shared_read(&self, number: u64, request: SharedRead) -> Result<(), DataError> {
+        self.check_access(request.partition, |stream| Action::Consume(stream))?;
         self.check_open(request.partition)?;
         let reads = self.shared_reads.clone().try_lock_owned();
         let mut reads = reads.ok().ok_or(DataError::Busy { retry_after_ms: 10 })?;
@@ -537,13 +483,11 @@ impl<'a, C: Connection> Requests<'a, C> {
             let permits = u32::try_from(READ_BUDGET_BYTES).expect("the budget is small");
             let permit = budget.acquire_many_owned(permits).await.ok();
             match reads.serve(&port, request).await {
-                Ok((parts, payloads)) => {
-                    (Reply::Shared(parts), Batches { payloads, permit, ..Batches::default() })
-                }
-                Err(error) => (Response::Failed(error).into(), Batches::default()),
+                Ok((parts, payloads)) => (Response::Shared(parts), Batches { payloads, permit }),
+                Err(error) => (Response::Failed(error), Batches::default()),
             }
         };
-        self.responses.await_later(Pending::Other(ticket, Box::pin(work)));
+        self.responses.await_later(Pending::Other(number, Box::pin(work)));
         Ok(())
     }
 
@@ -553,21 +497,21 @@ impl<'a, C: Connection> Requests<'a, C> {
 
     fn start_read(
         &self,
-        ticket: Ticket,
+        number: u64,
         request: ReadRequest,
         guarantee: Guarantee,
     ) -> Result<(), DataError> {
-        self.check_access(ticket, request.partition, |stream| Action::Consume(stream))?;
+        self.check_access(request.partition, |stream| Action::Consume(stream))?;
         self.check_open(request.partition)?;
         let slot = self.read_slot()?;
         let port = self.port.clone();
         let budget = self.read_budget.clone();
         let work = async move {
-            let answer = port.read(request, guarantee, ticket.is_v11, budget).await;
+            let answer = port.read(request, guarantee, budget).await;
             drop(slot);
-            answer.unwrap_or_else(|error| (Response::Failed(error).into(), Batches::default()))
+            answer.unwrap_or_else(|error| (Response::Failed(error), Batches::default()))
         };
-        self.responses.await_later(Pending::Other(ticket, Box::pin(work)));
+        self.responses.await_later(Pending::Other(number, Box::pin(work)));
         Ok(())
     }
 }

@@ -15,12 +15,11 @@ use palisade_engine::io::transport::Connection;
 use palisade_engine::{Append, AppendOptions, AppendQueue, Partition, RecordBatch};
 use palisade_sidecar_metadata::net::connection_limit::ConnectionSlot;
 use palisade_sidecar_metadata::wire::data::Response;
-use palisade_sidecar_metadata::wire::encoded::Reply;
 use tokio::sync::Notify;
 use tokio::task::unconstrained;
 
 use super::convert::{append_failed, appended};
-use super::outbox::{Batches, Outbox, Ticket};
+use super::outbox::{Batches, Outbox};
 use super::server::ConnectionError;
 use super::shard_port::ShardPort;
 
@@ -33,25 +32,25 @@ pub(crate) const REQUESTS_IN_FLIGHT_MAX: usize = 1_024;
 const UNSENT_BYTES_MAX: usize = 128 << 20;
 const STALLED_AFTER: Duration = Duration::from_secs(1);
 
-/// A request in flight.
+/// A request in flight, with its number.
 pub(super) enum Pending {
     /// An append from a reservation.
-    Append(Ticket, Append),
-    Other(Ticket, LocalFuture<(Reply, Batches)>),
+    Append(u64, Append),
+    Other(u64, LocalFuture<(Response, Batches)>),
 }
 
 impl Future for Pending {
-    type Output = (Ticket, Reply, Batches);
+    type Output = (u64, Response, Batches);
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         Poll::Ready(match &mut *self {
-            Pending::Append(ticket, append) => {
+            Pending::Append(number, append) => {
                 let answer = ready!(Pin::new(append).poll(context));
-                (*ticket, answer.map_or_else(append_failed, appended).into(), Batches::default())
+                (*number, answer.map_or_else(append_failed, appended), Batches::default())
             }
-            Pending::Other(ticket, work) => {
+            Pending::Other(number, work) => {
                 let (response, batches) = ready!(work.as_mut().poll(context));
-                (*ticket, response, batches)
+                (*number, response, batches)
             }
         })
     }
@@ -64,9 +63,8 @@ impl Future for Pending {
 pub(super) struct Responses<'a> {
     admitted: &'a ConnectionSlot,
     pending: RefCell<FuturesUnordered<Pending>>,
-    /// The appends of the first wire version, and those of later ones. A token is a request's
-    /// number.
-    appends: RefCell<[AppendQueue; 2]>,
+    /// A token is a request's number.
+    appends: RefCell<AppendQueue>,
     outbox: RefCell<Outbox>,
     in_flight: Cell<usize>,
     sent: Notify,
@@ -81,14 +79,13 @@ impl<'a> Responses<'a> {
     /// Submits a batch, and responds when it has its result.
     pub(super) fn append(
         &self,
-        ticket: Ticket,
+        number: u64,
         partition: &Partition,
         batch: RecordBatch,
         options: AppendOptions,
     ) {
         self.begin();
-        let queue = &mut self.appends.borrow_mut()[usize::from(ticket.is_v11)];
-        queue.try_append(ticket.number, partition, batch, options);
+        self.appends.borrow_mut().try_append(number, partition, batch, options);
     }
 
     pub(super) fn await_later(&self, pending: Pending) {
@@ -96,14 +93,9 @@ impl<'a> Responses<'a> {
         self.pending.borrow_mut().push(pending);
     }
 
-    pub(super) fn respond(&self, ticket: Ticket, response: Response) {
+    pub(super) fn respond(&self, number: u64, response: Response) {
         self.begin();
-        self.outbox.borrow_mut().push(ticket, response, Batches::default());
-    }
-
-    pub(super) fn push_frame(&self, frame: &[u8]) {
-        self.begin();
-        self.outbox.borrow_mut().push_frame(frame);
+        self.outbox.borrow_mut().push(number, &response, Batches::default());
     }
 
     fn begin(&self) {
@@ -147,19 +139,18 @@ impl<'a> Responses<'a> {
         let mut pending = self.pending.borrow_mut();
         let mut outbox = self.outbox.borrow_mut();
         // Tokio's budget would split the acknowledgements of one group over several writes.
-        while let Poll::Ready(Some((ticket, response, batches))) =
+        while let Poll::Ready(Some((number, response, batches))) =
             pin!(unconstrained(pending.next())).poll(context)
         {
-            outbox.push(ticket, response, batches);
+            outbox.push(number, &response, batches);
         }
-        for (queue, is_v11) in self.appends.borrow_mut().iter_mut().zip([false, true]) {
-            while let Poll::Ready(results) = pin!(unconstrained(queue.next())).poll(context)
-                && !results.is_empty()
-            {
-                for (number, result) in results {
-                    let response = result.map_or_else(append_failed, appended);
-                    outbox.push(Ticket { number, is_v11 }, response, Batches::default());
-                }
+        let mut appends = self.appends.borrow_mut();
+        while let Poll::Ready(results) = pin!(unconstrained(appends.next())).poll(context)
+            && !results.is_empty()
+        {
+            for (number, result) in results {
+                let response = result.map_or_else(append_failed, appended);
+                outbox.push(number, &response, Batches::default());
             }
         }
         if outbox.frames() > 0 { Poll::Ready(()) } else { Poll::Pending }

@@ -15,8 +15,7 @@ use palisade_engine::{
 };
 use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::state::{KAFKA_GROUPS_STREAM, StreamRole};
-use palisade_sidecar_metadata::wire::data::{DataError, READ_BYTES_MAX, ReadRequest};
-use palisade_sidecar_metadata::wire::encoded::Reply;
+use palisade_sidecar_metadata::wire::data::{DataError, READ_BYTES_MAX, ReadRequest, Response};
 use palisade_sidecar_metadata::wire::reads::{Bounds, Guarantee};
 use palisade_sidecar_metadata::wire::session::PartitionKey;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -166,15 +165,13 @@ impl ShardPort {
         &self,
         request: ReadRequest,
         guarantee: Guarantee,
-        is_v11: bool,
         budget: Arc<Semaphore>,
-    ) -> Result<(Reply, Batches), DataError> {
+    ) -> Result<(Response, Batches), DataError> {
         let key = request.partition;
         let is_stale = guarantee == Guarantee::Stale;
         let partition = if is_stale { self.find(key)? } else { self.find_to_read(key)? };
         if StreamRole::of(request.partition.stream) != StreamRole::Log {
-            let reason = DataError::NotALog.to_string();
-            return Err(if is_v11 { DataError::NotALog } else { DataError::Malformed { reason } });
+            return Err(DataError::NotALog);
         }
         let mut epoch = partition.serving_epoch().map(Epoch::packed);
         let is_expected = |epoch: Option<u64>| match guarantee {
@@ -185,7 +182,7 @@ impl ShardPort {
             let bounds = self.bounds(key, false).await?;
             epoch = bounds.epoch();
             if !is_expected(epoch) {
-                return Ok((Reply::Bounds(bounds), Batches::default()));
+                return Ok((Response::Bounds(bounds), Batches::default()));
             }
         }
         let mut read = read_within(&partition, request, budget).await;
@@ -205,9 +202,9 @@ impl ShardPort {
             read_failed(error, replicas != Some(1))
         })?;
         let metadata_age = self.service.session.metadata_age(self.service.context.now());
-        let (response, batches) = read_answer(answer, metadata_age, is_v11)?;
+        let (answer, batches) = read_answer(&answer, metadata_age);
         self.service.connections.count_read(batches.payloads.iter().map(Bytes::len).sum());
-        Ok((response.into(), Batches { permit, ..batches }))
+        Ok((Response::Read(answer), Batches { permit, ..batches }))
     }
 }
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use palisade_engine::{Delivery, Epoch, Offset, Partition, Subscription};
 use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::state::StreamRole;
-use palisade_sidecar_metadata::wire::data::{DataError, Response};
+use palisade_sidecar_metadata::wire::data::DataError;
 use palisade_sidecar_metadata::wire::reads::{SharedPart, SharedRead, SharedStart};
 use palisade_sidecar_metadata::wire::session::PartitionKey;
 
@@ -63,10 +63,10 @@ impl SharedReads {
                 .owned
                 .get(&index)
                 .is_some_and(|(it, epoch)| it.serving_epoch() == Some(*epoch));
-            let answer = match result.map(|answer| read_answer(answer, metadata_age, true)) {
-                Ok(Ok((Response::Read(answer), batches))) if is_owned => {
+            let answer = match result.map(|answer| read_answer(&answer, metadata_age)) {
+                Ok((answer, batches)) if is_owned => {
                     payloads.extend(batches.payloads);
-                    Some((answer, batches.formats))
+                    Some(answer)
                 }
                 _ => {
                     self.remove(index);

@@ -12,13 +12,12 @@ use palisade_engine::{AppendOptions, Partition, RecordBatch};
 use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::state::{StreamRole, TRANSACTIONS_STREAM};
 use palisade_sidecar_metadata::wire::consumers::{ConsumerResponse, GroupCall};
-use palisade_sidecar_metadata::wire::data::DataError;
-use palisade_sidecar_metadata::wire::encoded::Reply;
+use palisade_sidecar_metadata::wire::data::{DataError, Response};
 use palisade_sidecar_metadata::wire::reads::Origin;
 use palisade_sidecar_metadata::wire::session::PartitionKey;
 use palisade_sidecar_metadata::wire::transactions::{
-    Claim, CoordinatorCall, Ended, Fate, JoinedPartition, LISTED_MAX, ParticipantCall, ResponseV17,
-    TransactionSummary, decision_of,
+    Claim, CoordinatorCall, Ended, Fate, JoinedPartition, LISTED_MAX, ParticipantCall,
+    TransactionResponse, TransactionSummary, decision_of,
 };
 
 use super::consumer_calls::{hosted, with_epochs};
@@ -47,8 +46,11 @@ impl TransactionServer {
         TransactionServer { port, node, writers: RefCell::default() }
     }
 
-    pub(super) async fn create_coordinators(&self) -> Result<Reply, DataError> {
-        self.node.create_coordinators().await.map(|()| Reply::Transaction(ResponseV17::Done))
+    pub(super) async fn create_coordinators(&self) -> Result<Response, DataError> {
+        self.node
+            .create_coordinators()
+            .await
+            .map(|()| Response::Transaction(TransactionResponse::Done))
     }
 
     /// Submits a batch at once if its transaction has a ticket here, so that pipelined batches keep
@@ -59,7 +61,7 @@ impl TransactionServer {
         partition: Rc<Partition>,
         batch: RecordBatch,
         options: AppendOptions,
-    ) -> LocalBoxFuture<'static, Result<Reply, DataError>> {
+    ) -> LocalBoxFuture<'static, Result<Response, DataError>> {
         let joined = JoinedPartition::of(&partition);
         let slot = (joined.key, claim.producer);
         let writers = self.writers.borrow();
@@ -76,7 +78,7 @@ impl TransactionServer {
                         | AppendError::ProducerFenced { .. }
                         | AppendError::Closed,
                     ) => {}
-                    result => return Ok(appended(result.map_err(append_error)?).into()),
+                    result => return Ok(appended(result.map_err(append_error)?)),
                 }
             }
             let bytes = u32::try_from(batch.bytes()).expect("a batch is bounded");
@@ -92,7 +94,7 @@ impl TransactionServer {
             match append.await {
                 // The next attempt gets a new ticket, or the coordinator's reason.
                 Err(AppendError::TransactionEnded) => Err(DataError::Busy { retry_after_ms: 0 }),
-                result => Ok(appended(result.map_err(append_error)?).into()),
+                result => Ok(appended(result.map_err(append_error)?)),
             }
         })
     }
@@ -112,7 +114,7 @@ impl TransactionServer {
         call: CoordinatorCall,
         user: Option<String>,
         owner: String,
-    ) -> Result<Reply, DataError> {
+    ) -> Result<Response, DataError> {
         let response = match call {
             CoordinatorCall::Start { name, timeout_ms } => {
                 let coordinator = self.coordinator(key, Some(&name))?;
@@ -128,33 +130,35 @@ impl TransactionServer {
                 );
                 let (session, previous) = started.await.map_err(transaction_failed)?;
                 previous.wait_for_previous().await.map_err(transaction_failed)?;
-                ResponseV17::Started { producer: session.producer, epoch: session.epoch }
+                TransactionResponse::Started { producer: session.producer, epoch: session.epoch }
             }
             CoordinatorCall::Join { claim, participants } => {
                 let coordinator = self.coordinator(key, Some(&claim.name))?;
-                ResponseV17::Joined { number: join_at(coordinator, claim, participants).await? }
+                TransactionResponse::Joined {
+                    number: join_at(coordinator, claim, participants).await?,
+                }
             }
             CoordinatorCall::End { claim, commits } => {
                 let coordinator = self.coordinator(key, Some(&claim.name))?;
                 let claim = Claim { user, ..claim };
-                ResponseV17::Ended(end(&coordinator, claim, decision_of(commits)).await?)
+                TransactionResponse::Ended(end(&coordinator, claim, decision_of(commits)).await?)
             }
             CoordinatorCall::List { after } => {
                 let listed = self.coordinator(key, None)?.list(false, after, LISTED_MAX).await;
                 let listed = listed.map_err(state_failed)?.into_iter();
-                ResponseV17::Listed(listed.map(TransactionSummary::of).collect())
+                TransactionResponse::Listed(listed.map(TransactionSummary::of).collect())
             }
             CoordinatorCall::Abort { name, transaction: (producer, number) } => {
                 let coordinator = self.coordinator(key, Some(&name))?;
                 let id = TransactionId::new(producer, number);
-                ResponseV17::Fate(abort(&coordinator, Requester { name, user }, id).await?)
+                TransactionResponse::Fate(abort(&coordinator, Requester { name, user }, id).await?)
             }
             CoordinatorCall::Assign { name, user } => {
                 self.assign(&self.coordinator(key, Some(&name))?, name, &user).await?;
-                ResponseV17::Done
+                TransactionResponse::Done
             }
         };
-        Ok(Reply::Transaction(response))
+        Ok(Response::Transaction(response))
     }
 
     async fn assign(
@@ -197,30 +201,30 @@ impl TransactionServer {
         &self,
         key: PartitionKey,
         call: ParticipantCall,
-    ) -> Result<Reply, DataError> {
+    ) -> Result<Response, DataError> {
         let partition = self.port.find_to_read(key)?;
         let response = match call {
             ParticipantCall::Store { claim, origin, call } => {
                 self.store(&partition, claim, origin, call).await?;
-                return Ok(Reply::Consumer(ConsumerResponse::Done));
+                return Ok(Response::Consumer(ConsumerResponse::Done));
             }
             ParticipantCall::Pending { group } => {
                 let pending = self.groups(&partition)?.groups.pending(&group).await;
-                ResponseV17::Pending(pending.map_err(group_failed)?.into_iter().collect())
+                TransactionResponse::Pending(pending.map_err(group_failed)?.into_iter().collect())
             }
             ParticipantCall::Open => {
                 let open = partition.open_transactions().await;
                 let open = open.map_err(|error| read_failed(error, false))?.into_iter();
                 let open = open.map(|it| (it.id.producer, it.id.number, it.first_offset.0));
-                ResponseV17::Open(open.take(LISTED_MAX).collect())
+                TransactionResponse::Open(open.take(LISTED_MAX).collect())
             }
             ParticipantCall::End { transaction: (producer, number), commits } => {
                 let id = TransactionId::new(producer, number);
                 self.node.end_here(&partition, id, decision_of(commits)).await?;
-                ResponseV17::Done
+                TransactionResponse::Done
             }
         };
-        Ok(Reply::Transaction(response))
+        Ok(Response::Transaction(response))
     }
 
     async fn store(

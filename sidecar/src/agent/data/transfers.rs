@@ -11,7 +11,6 @@ use palisade_engine::transfer::{self, AppendTimes, Exported, Held, ImportError};
 use palisade_engine::{Isolation, Offset};
 use palisade_sidecar_metadata::state::StreamRole;
 use palisade_sidecar_metadata::wire::data::{DataError, READ_BYTES_MAX, Response};
-use palisade_sidecar_metadata::wire::encoded::Reply;
 use palisade_sidecar_metadata::wire::reads::{CutAnswer, Transfer};
 use palisade_sidecar_metadata::wire::session::PartitionKey;
 use tokio::sync::Semaphore;
@@ -27,11 +26,11 @@ pub(super) fn serve(
     port: Rc<ShardPort>,
     (key, transfer, payload): (PartitionKey, Transfer, Bytes),
     budget: Arc<Semaphore>,
-) -> LocalBoxFuture<'static, (Reply, Batches)> {
+) -> LocalBoxFuture<'static, (Response, Batches)> {
     // Only an import may keep memory while it waits.
     let payload = if matches!(transfer, Transfer::Import { .. }) { payload } else { Bytes::new() };
     Box::pin(async move {
-        let alone = |reply| (reply, Batches::default());
+        let alone = |response| (response, Batches::default());
         let served = match transfer {
             Transfer::Export { from, bytes_max } => {
                 export(&port, key, Isolation::Stable, from, bytes_max, budget).await
@@ -45,29 +44,29 @@ pub(super) fn serve(
                 hold_commits(&port, key, Duration::from_millis(length_ms.into())).await.map(alone)
             }
         };
-        served.unwrap_or_else(|error| (Response::Failed(error).into(), Batches::default()))
+        served.unwrap_or_else(|error| (Response::Failed(error), Batches::default()))
     })
 }
 
-async fn stable_offset(port: &ShardPort, key: PartitionKey) -> Result<Reply, DataError> {
+async fn stable_offset(port: &ShardPort, key: PartitionKey) -> Result<Response, DataError> {
     // A replaced owner may not know that the log has transactions by now.
     port.bounds(key, false).await?;
     let stable = transfer::stable_offset(&*port.find_to_read(key)?);
-    Ok(Reply::Cut(CutAnswer::StableOffset(stable.map(|offset| offset.0))))
+    Ok(Response::Cut(CutAnswer::StableOffset(stable.map(|offset| offset.0))))
 }
 
 async fn hold_commits(
     port: &ShardPort,
     key: PartitionKey,
     length: Duration,
-) -> Result<Reply, DataError> {
+) -> Result<Response, DataError> {
     let partition = port.find_to_read(key)?;
     if StreamRole::of(key.stream) == StreamRole::Groups
         && let Hosted::Transactions(coordinator) = hosted(port, &partition)?
     {
         let Held { mark, unfinished } =
             coordinator.hold_commits(length).await.map_err(state_failed)?;
-        return Ok(Reply::Cut(CutAnswer::Held { mark, unfinished }));
+        return Ok(Response::Cut(CutAnswer::Held { mark, unfinished }));
     }
     Err(DataError::Invalid {
         reason: format!("{} stores no transactions", partition.name().stream),
@@ -81,7 +80,7 @@ async fn export(
     from: u64,
     bytes_max: u32,
     budget: Arc<Semaphore>,
-) -> Result<(Reply, Batches), DataError> {
+) -> Result<(Response, Batches), DataError> {
     let partition = port.find_to_read(key)?;
     let held_back = partition.stable_offset()..partition.watermarks().committed;
     // A transaction may stay open for an hour, and the client may be gone long before.
@@ -112,10 +111,7 @@ async fn export(
     let Exported { batches, purged, cleaned, horizon } =
         exported.map_err(|it| read_failed(it, true))?;
     let payloads = batches.iter().map(|it| it.bytes().clone()).collect();
-    Ok((
-        Reply::Exported([purged, cleaned, horizon]),
-        Batches { payloads, permit, ..Batches::default() },
-    ))
+    Ok((Response::Exported([purged, cleaned, horizon]), Batches { payloads, permit }))
 }
 
 async fn import(
@@ -123,7 +119,7 @@ async fn import(
     key: PartitionKey,
     start: u64,
     batches: Bytes,
-) -> Result<Reply, DataError> {
+) -> Result<Response, DataError> {
     use ChangeError::{Busy, Closed, Fenced, LeaseExpired, NotOwner};
 
     if StreamRole::of(key.stream) != StreamRole::Log {
@@ -134,7 +130,7 @@ async fn import(
     let is_closed = port.service.assignments.restoring.contains(key.stream);
     let times = if is_closed { AppendTimes::Original } else { AppendTimes::New };
     match transfer::import(&partition, Offset(start), batches, times).await {
-        Ok(()) => port.bounds(key, true).await.map(Reply::Bounds),
+        Ok(()) => port.bounds(key, true).await.map(Response::Bounds),
         // The mismatch may come from an earlier attempt. The next one finds any other writer.
         Err(
             error @ (ImportError::Append(AppendError::OffsetMismatch { .. })
@@ -142,7 +138,7 @@ async fn import(
                 Busy { .. } | Closed | Fenced { .. } | LeaseExpired | NotOwner,
             )),
         ) => Err(DataError::Unavailable { reason: error.to_string() }),
-        Err(ImportError::Append(error)) => Ok(append_failed(error).into()),
+        Err(ImportError::Append(error)) => Ok(append_failed(error)),
         Err(ImportError::Read(error)) => Err(read_failed(error, true)),
         Err(error) => Err(DataError::Invalid { reason: error.to_string() }),
     }

@@ -12,7 +12,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::state::{DirectoryHistory, Stamp, StorageId};
 use palisade_sidecar_metadata::wire::directory::Remembered;
-use palisade_sidecar_metadata::wire::{decode_as, encode_as};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
@@ -166,7 +165,7 @@ impl HistoryFile {
         let history = self.history();
         let mut next = Stored { history, ..lock(&self.stored).clone() };
         change(&mut next);
-        let written = state_file::replace(&self.path, MAGIC, &encode_as(VERSION, &next));
+        let written = state_file::replace(&self.path, MAGIC, &state_file::encode(VERSION, &next));
         written.map_err(|source| IdentityError::Io { path: self.path.clone(), source })?;
         let stamp = next.history.stamp();
         let mut stored = lock(&self.stored);
@@ -184,7 +183,7 @@ fn load(path: &Path) -> Result<Option<Stored>, IdentityError> {
     };
     let content = state_file::content(MAGIC, &bytes);
     let content = content.ok_or_else(|| IdentityError::HistoryDamaged { path: path.to_owned() })?;
-    let decoded = decode_as(VERSION, content);
+    let decoded = state_file::decode(VERSION, content);
     decoded.map(Some).map_err(|source| IdentityError::Unreadable { path: path.to_owned(), source })
 }
 
@@ -250,7 +249,7 @@ mod tests {
         let content = [&[1, 16][..], &[0; 15], &[1, 1, 4, 8, 5, 9, 0, 4, 0, 0, 0]].concat();
         state_file::replace(&path, MAGIC, &content).unwrap();
         let stored = load(&path).unwrap().unwrap();
-        assert_eq!(encode_as(VERSION, &stored), content);
+        assert_eq!(state_file::encode(VERSION, &stored), content);
         assert_eq!(stored.history.storage(), STORAGE);
 
         std::fs::write(&path, b"PALHIST1 and no more").unwrap();

@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 use palisade_engine::id::StorageId;
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::host::files::FileLock;
-use palisade_sidecar_metadata::wire::{WireError, decode_as, encode_as};
 use serde::{Deserialize, Serialize};
 
 use super::state_file;
@@ -122,7 +121,7 @@ pub enum IdentityError {
         /// The identity file.
         path: PathBuf,
         /// The decoding error.
-        source: WireError,
+        source: io::Error,
     },
     /// A file operation failed.
     #[error("{}: {source}", path.display())]
@@ -236,7 +235,7 @@ impl IdentityFile {
 
     fn replace(&mut self, identity: NodeIdentity) -> Result<(), IdentityError> {
         let path = self.directory.join(FILE_NAME);
-        let replaced = state_file::replace(&path, MAGIC, &encode_as(VERSION, &identity));
+        let replaced = state_file::replace(&path, MAGIC, &state_file::encode(VERSION, &identity));
         replaced.map_err(|source| io_error(&path, source))?;
         self.identity = identity;
         Ok(())
@@ -246,7 +245,7 @@ impl IdentityFile {
 fn parse(path: &Path, bytes: &[u8]) -> Result<NodeIdentity, IdentityError> {
     let content = state_file::content(MAGIC, bytes);
     let content = content.ok_or_else(|| IdentityError::Damaged { path: path.to_owned() })?;
-    decode_as(VERSION, content)
+    state_file::decode(VERSION, content)
         .map_err(|source| IdentityError::Unreadable { path: path.to_owned(), source })
 }
 

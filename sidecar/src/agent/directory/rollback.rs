@@ -10,14 +10,11 @@ use std::sync::Arc;
 use futures_util::stream::{self, StreamExt};
 use palisade_sidecar_metadata::host::task::spawn_blocking;
 use palisade_sidecar_metadata::stop_flag::raised;
-use palisade_sidecar_metadata::wire::directory::{
-    DirectoryAnswer, DirectoryRequest, NodeMessage, PeerAnswer, PeerRequest, Remembered,
-    VoterMessage,
-};
-use palisade_sidecar_metadata::wire::frame::{HELLO_BYTES_MAX, read_frame, within};
+use palisade_sidecar_metadata::wire::WireError;
+use palisade_sidecar_metadata::wire::directory::{PeerAnswer, PeerRequest, Remembered};
+use palisade_sidecar_metadata::wire::frame::{HELLO_BYTES_MAX, receive, send, within};
 use palisade_sidecar_metadata::wire::session::Peer;
-use palisade_sidecar_metadata::wire::version::{VERSION_10, Versioned};
-use palisade_sidecar_metadata::wire::{WIRE_VERSION, WireError, decode_as, encode_as};
+use palisade_sidecar_metadata::wire::session::{FromNode, FromVoter};
 
 use crate::agent::config::NodeError;
 use crate::agent::context::NodeContext;
@@ -75,16 +72,16 @@ pub(crate) async fn stop_after_rollback(context: &Arc<NodeContext>) {
     context.lifecycle().stop();
 }
 
-/// Answers the first frame of a connection if it is a request from a node of this cluster.
-pub(crate) fn answer_peer(context: &NodeContext, frame: &[u8]) -> Option<Vec<u8>> {
-    let PeerRequest::Compare { cluster, from, remembered } = decode_as(VERSION_10, frame).ok()?;
+/// Answers a request, if it comes from a node of this cluster.
+pub(crate) fn answer_peer(context: &NodeContext, request: PeerRequest) -> Option<PeerAnswer> {
+    let PeerRequest::Compare { cluster, from, remembered } = request;
     let own = context.directory().identity().membership.filter(|own| own.cluster == cluster)?;
     if is_behind(context, &remembered) {
         context.directory().report_rollback();
     }
     let history = context.directory().history().history();
     let remembered = context.directory().history().remembered(from);
-    Some(encode_as(VERSION_10, &PeerAnswer::Compared { node: own.node, history, remembered }))
+    Some(PeerAnswer::Compared { node: own.node, history, remembered })
 }
 
 async fn keep_advancing(context: &Arc<NodeContext>) {
@@ -134,18 +131,13 @@ async fn compare(context: &NodeContext, peer: &Peer) -> bool {
     // A peer that has restarted learns from the second exchange that this node has reached it.
     for _ in 0..2 {
         match within(context.timings().renew, exchange(context, peer)).await {
-            Ok(Some(PeerAnswer::Compared { node, history, remembered })) => {
+            Ok(PeerAnswer::Compared { node, history, remembered }) => {
                 let is_new_start =
                     node == peer.node && context.directory().history().remember(node, &history);
                 let is_behind = is_behind(context, &remembered);
                 if is_behind || !is_new_start {
                     return is_behind;
                 }
-            }
-            // A peer of an older build can confirm nothing, and must not hold up an election.
-            Ok(None) => {
-                context.directory().history().confirm();
-                break;
             }
             Err(error) => {
                 tracing::debug!(peer = peer.name, %error, "cannot compare stamps");
@@ -156,20 +148,16 @@ async fn compare(context: &NodeContext, peer: &Peer) -> bool {
     false
 }
 
-/// Sends one request to a peer's data port. `None`: the peer speaks wire version 9 only.
-async fn exchange(context: &NodeContext, peer: &Peer) -> Result<Option<PeerAnswer>, WireError> {
+/// Sends one request to a peer's data port.
+async fn exchange(context: &NodeContext, peer: &Peer) -> Result<PeerAnswer, WireError> {
     let own = context.directory().identity().membership;
     let own = own.ok_or(WireError::Unexpected { expected: "a node that has registered" })?;
     let remembered = context.directory().history().remembered(peer.node);
     let request = PeerRequest::Compare { cluster: own.cluster, from: own.node, remembered };
     let mut stream = context.connector().connect(&peer.address).await?;
     stream.check_server(&peer.name)?;
-    Versioned::<(), _>::V10(request).send(&mut stream).await?;
-    let frame = read_frame(&mut stream, HELLO_BYTES_MAX).await?.ok_or(WireError::Closed)?;
-    match frame.first() {
-        Some(&WIRE_VERSION) => Ok(None),
-        _ => decode_as(VERSION_10, &frame).map(Some),
-    }
+    send(&mut stream, &request).await?;
+    receive(&mut stream, HELLO_BYTES_MAX).await
 }
 
 /// Returns whether a voter proves that this directory was rolled back.
@@ -177,15 +165,10 @@ async fn ask_voter(context: &NodeContext, voter: &str) -> bool {
     let asking = async {
         let hello = control_hello(&context.directory().identity());
         let wait = context.timings().renew;
-        let (mut stream, welcome) = connect::open(context.connector(), voter, &hello, wait).await?;
-        if !welcome.speaks_v10() {
-            return Ok::<_, ConnectError>(false);
-        }
-        NodeMessage::V10(DirectoryRequest::Check(context.directory().history().history()))
-            .send(&mut stream)
-            .await?;
-        let answer = VoterMessage::receive(&mut stream, HELLO_BYTES_MAX).await?;
-        Ok(answer == Versioned::V10(DirectoryAnswer::Behind))
+        let (mut stream, _) = connect::open(context.connector(), voter, &hello, wait).await?;
+        send(&mut stream, &FromNode::Check(context.directory().history().history())).await?;
+        let answer: FromVoter = receive(&mut stream, HELLO_BYTES_MAX).await?;
+        Ok::<_, ConnectError>(answer == FromVoter::Behind)
     };
     asking.await.unwrap_or_else(|error| {
         tracing::debug!(voter, %error, "a voter did not check the directory");

@@ -12,7 +12,7 @@ use std::path::Path;
 
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::host::files::{Exchange, Mode};
-use palisade_sidecar_metadata::wire::decode_as;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 const HEAD_BYTES: usize = 12;
@@ -63,7 +63,27 @@ pub(crate) fn load<T: DeserializeOwned>(
         read => read?,
     };
     let payload = content(magic, &bytes).ok_or_else(|| io::Error::other("the file is damaged"))?;
-    decode_as(version, payload).map(Some).map_err(io::Error::other)
+    decode(version, payload).map(Some)
+}
+
+/// Returns the payload for a value.
+pub(crate) fn encode(version: u8, value: &impl Serialize) -> Vec<u8> {
+    postcard::to_extend(value, vec![version]).expect("every state can be encoded")
+}
+
+/// Decodes the output of [`encode`].
+pub(crate) fn decode<T: DeserializeOwned>(version: u8, payload: &[u8]) -> io::Result<T> {
+    match payload.split_first() {
+        Some((found, value)) if *found == version => match postcard::take_from_bytes(value) {
+            Ok((value, [])) => Ok(value),
+            Ok(_) => Err(io::Error::other("the file goes on after its content")),
+            Err(error) => Err(io::Error::other(error)),
+        },
+        Some((found, _)) => {
+            Err(io::Error::other(format!("it has version {found}; this program reads {version}")))
+        }
+        None => Err(io::Error::other("the file is empty")),
+    }
 }
 
 /// Returns the payload of a file's bytes, or `None` if the magic number or the checksum is wrong.

@@ -6,15 +6,14 @@ use std::sync::OnceLock;
 
 use futures_util::future::{join, join_all};
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use palisade_sidecar_metadata::wire::WireError;
 use palisade_sidecar_metadata::wire::frame::{
-    HELLO_BYTES_MAX, RENEWAL_BYTES_MAX, read_frame, send_encoded,
+    HELLO_BYTES_MAX, RENEWAL_BYTES_MAX, read_frame, receive, send, send_encoded,
 };
 use palisade_sidecar_metadata::wire::probe::{
     ClientPorts, PADDING_BYTES, Probe, ProbeAnswer, Reached,
 };
 use palisade_sidecar_metadata::wire::session::Peer;
-use palisade_sidecar_metadata::wire::version::{VERSION_15, VERSION_16, VERSION_17};
-use palisade_sidecar_metadata::wire::{WIRE_VERSION, WireError, decode_as, encode_as};
 use tokio::time::{sleep, timeout};
 
 use super::Health;
@@ -125,22 +124,13 @@ async fn attempt(
 ) -> Result<(ClientPorts, Reached), WireError> {
     let mut stream = context.connector().connect(&peer.address).await?;
     stream.check_server(&peer.name)?;
-    send_encoded(&mut stream, &encode_as(VERSION_15, &request)).await?;
-    let frame = read_frame(&mut stream, HELLO_BYTES_MAX).await?.ok_or(WireError::Closed)?;
-    // An earlier release refuses the version, which shows that it is reachable.
-    if frame.first() == Some(&WIRE_VERSION) {
-        return Ok(Default::default());
-    }
-    let decoded = decode_as(VERSION_15, &frame)?;
+    send(&mut stream, &request).await?;
+    let decoded = receive(&mut stream, HELLO_BYTES_MAX).await?;
     answer.get_or_init(|| decoded);
     send_encoded(&mut stream, &[0; PADDING_BYTES]).await?;
     read_frame(&mut stream, PADDING_BYTES).await?.ok_or(WireError::Closed)?;
-    // An earlier release closes the connection before the first message that it does not know.
-    let ports = read_frame(&mut stream, RENEWAL_BYTES_MAX).await?;
-    let ports = ports.map(|frame| decode_as(VERSION_16, &frame)).transpose()?;
-    let reached = read_frame(&mut stream, HELLO_BYTES_MAX).await?;
-    let reached = reached.map(|frame| decode_as(VERSION_17, &frame)).transpose()?;
-    Ok((ports.unwrap_or_default(), reached.unwrap_or_default()))
+    let ports = receive(&mut stream, RENEWAL_BYTES_MAX).await?;
+    Ok((ports, receive(&mut stream, HELLO_BYTES_MAX).await?))
 }
 
 #[cfg(test)]

@@ -11,13 +11,10 @@ use palisade_engine::io::clock::Clock;
 use palisade_sidecar_metadata::host::clock::HostClock;
 use palisade_sidecar_metadata::net::stream::Stream;
 use palisade_sidecar_metadata::wire::WireError;
-use palisade_sidecar_metadata::wire::frame::{HELLO_BYTES_MAX, within};
+use palisade_sidecar_metadata::wire::frame::{HELLO_BYTES_MAX, receive, send, within};
 use palisade_sidecar_metadata::wire::hello::{Hello, Welcome};
-use palisade_sidecar_metadata::wire::session::health::{
-    HealthAnswer, LookupAnswerV10, LookupV10, from_json, to_json,
-};
-use palisade_sidecar_metadata::wire::session::{Lookup, LookupAnswer};
-use palisade_sidecar_metadata::wire::version::Versioned;
+use palisade_sidecar_metadata::wire::lookup::{Lookup, LookupAnswer};
+use palisade_sidecar_metadata::wire::session::health::{HealthAnswer, from_json, to_json};
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
@@ -139,18 +136,14 @@ async fn report(
     deletions: &Deletions,
     connection: &mut VoterConnection,
 ) -> Result<(), ConnectError> {
-    if !connection.welcome.speaks_v10() {
-        return Err(WireError::Unexpected { expected: "a voter of wire version 10" }.into());
-    }
     let report = to_json(&*health.report());
     let sent = context.now().boottime;
-    let question = LookupV10::Health { wall_ms: HostClock.wall().0 / 1000, report };
+    let question = Lookup::Health { wall_ms: HostClock.wall().0 / 1000, report };
     let asking = async {
-        Versioned::<Lookup, _>::V10(question).send(&mut connection.stream).await?;
-        Versioned::<LookupAnswer, _>::receive(&mut connection.stream, HELLO_BYTES_MAX).await
+        send(&mut connection.stream, &question).await?;
+        receive(&mut connection.stream, HELLO_BYTES_MAX).await
     };
-    let Versioned::V10(LookupAnswerV10::Health(answer)) = within(ANSWER_WITHIN, asking).await?
-    else {
+    let LookupAnswer::Health(answer) = within(ANSWER_WITHIN, asking).await? else {
         return Err(WireError::Unexpected { expected: "the answer to a health report" }.into());
     };
     let now = context.now().boottime;

@@ -10,7 +10,6 @@ use std::path::Path;
 use palisade_engine::id::NodeId;
 use palisade_sidecar_metadata::host::task::spawn_blocking;
 use palisade_sidecar_metadata::stop_flag::raised;
-use palisade_sidecar_metadata::wire::encode_as;
 
 use super::addresses::PeerAddresses;
 use super::{PeerTable, Peers};
@@ -76,7 +75,7 @@ async fn keep(context: &NodeContext, peers: &PeerTable) {
 
 async fn store(path: &Path, known: &Peers) {
     let file = path.to_owned();
-    let content = encode_as(VERSION, known);
+    let content = state_file::encode(VERSION, known);
     let storing = spawn_blocking(move || state_file::replace(&file, MAGIC, &content));
     if let Ok(Err(error)) = storing.await {
         tracing::warn!(path = %path.display(), %error, "cannot store the peer addresses");

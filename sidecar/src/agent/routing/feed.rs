@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use palisade_sidecar_metadata::rare_warning::RareWarning;
 use palisade_sidecar_metadata::stop_flag::raised;
-use palisade_sidecar_metadata::wire::routes::{LookupV11, RouteUpdate};
-use palisade_sidecar_metadata::wire::version::{VERSION_11, VERSION_15, VERSION_18};
+use palisade_sidecar_metadata::wire::lookup::Lookup;
+use palisade_sidecar_metadata::wire::routes::{RouteUpdate, RouteUpdates};
 use tokio::sync::{Notify, watch};
 
 use super::table::RoutingTable;
-use super::{RETRY_PAUSE, ask_by_version, receive_as};
 use crate::agent::context::NodeContext;
 use crate::agent::session::connect::ConnectError;
 use crate::agent::session::quorum_view::QuorumView;
+use crate::agent::session::voter_lookup::{RETRY_PAUSE, VoterLookup};
 
 /// A voter that sends nothing for this long is replaced by another.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
@@ -92,18 +92,14 @@ impl RouteFeed {
         quorum: &QuorumView,
         voter: &str,
     ) -> Result<(), ConnectError> {
-        let request = |supported| match supported {
-            VERSION_18.. => LookupV11::WatchRoutesAndUnclaimed,
-            VERSION_15.. => LookupV11::WatchRoutesAndReplicas,
-            _ => LookupV11::WatchRoutes,
-        };
-        let mut stream = ask_by_version(VERSION_11, context, voter, request).await?;
+        let mut feed = VoterLookup::open(context, voter).await?;
+        let with_unclaimed = Some(Lookup::WatchRoutesAndUnclaimed).filter(|all| feed.supports(all));
+        feed.send(&with_unclaimed.unwrap_or(Lookup::WatchRoutes)).await?;
         let mut table = self.table.borrow().emptied();
         let mut has_changed = true;
         loop {
-            for update in
-                receive_as::<Vec<RouteUpdate>>(VERSION_11, &mut stream, SILENCE_MAX).await?
-            {
+            let RouteUpdates(updates) = feed.receive(SILENCE_MAX).await?;
+            for update in updates {
                 let is_complete = matches!(update, RouteUpdate::Complete(_));
                 table.apply(update);
                 has_changed |= !is_complete;

@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use palisade_sidecar_metadata::state::{LabelChange, Refusal};
 use palisade_sidecar_metadata::stop_flag::raised;
-use palisade_sidecar_metadata::wire::routes::{LabelAnswer, LookupV11};
-use palisade_sidecar_metadata::wire::version::VERSION_11;
+use palisade_sidecar_metadata::wire::WireError;
+use palisade_sidecar_metadata::wire::lookup::{Lookup, LookupAnswer};
+use palisade_sidecar_metadata::wire::routes::LabelAnswer;
 use tokio::time::{sleep, timeout};
 
-use super::{RETRY_PAUSE, ask_as, receive_as};
 use crate::agent::context::NodeContext;
 use crate::agent::lifecycle::Phase;
 use crate::agent::session::connect::ConnectError;
+use crate::agent::session::voter_lookup::{RETRY_PAUSE, ask};
 
 /// How long a node tries to store its configured labels before it logs a warning and tries again.
 const WARN_AFTER: Duration = Duration::from_secs(30);
@@ -38,7 +39,7 @@ pub(crate) async fn change(
     deadline: Duration,
 ) -> Result<(), LabelError> {
     change.applied_to(None).map_err(LabelError::Refused)?;
-    let request = LookupV11::SetLabels(change);
+    let request = Lookup::SetLabels(change);
     let mut last = "no voter has answered".to_owned();
     let asking = async {
         let mut configured = context.config().sidecars.iter().cycle();
@@ -65,10 +66,12 @@ pub(crate) async fn change(
 async fn ask_one(
     context: &NodeContext,
     voter: &str,
-    request: &LookupV11,
+    request: &Lookup,
 ) -> Result<LabelAnswer, ConnectError> {
-    let mut stream = ask_as(VERSION_11, context, voter, request).await?;
-    Ok(receive_as(VERSION_11, &mut stream, 2 * context.timings().lease).await?)
+    match ask(context, voter, request).await? {
+        LookupAnswer::Labels(answer) => Ok(answer),
+        _ => Err(WireError::Unexpected { expected: "the result of a change of labels" }.into()),
+    }
 }
 
 /// Stores the node's configured labels once it has registered.

@@ -6,13 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use palisade_engine::id::{Epoch, NodeId, PartitionId};
-use palisade_sidecar_metadata::wire::frame::{
-    HELLO_BYTES_MAX, MESSAGE_BYTES_MAX, read_frame, send_encoded,
+use palisade_sidecar_metadata::wire::WireError;
+use palisade_sidecar_metadata::wire::frame::{HELLO_BYTES_MAX, MESSAGE_BYTES_MAX, receive, send};
+use palisade_sidecar_metadata::wire::pre_vote::{
+    Consents, PARTITIONS_MAX, PreVote, PreVoteAccepted, Questions,
 };
-use palisade_sidecar_metadata::wire::pre_vote::{PARTITIONS_MAX, PreVote};
 use palisade_sidecar_metadata::wire::session::PartitionKey;
-use palisade_sidecar_metadata::wire::version::VERSION_16;
-use palisade_sidecar_metadata::wire::{WIRE_VERSION, WireError, decode_as, encode_as};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
@@ -122,16 +121,10 @@ async fn exchange(
     let (address, own) = known.ok_or(WireError::Closed)?;
     let mut stream = context.connector().connect(&address).await?;
     stream.check_server(&peers.name_of(to))?;
-    send_encoded(&mut stream, &encode_as(VERSION_16, &PreVote { cluster: own.cluster, to }))
-        .await?;
-    let frame = read_frame(&mut stream, HELLO_BYTES_MAX).await?.ok_or(WireError::Closed)?;
-    // An earlier release refuses the version. It would promise, as it always has.
-    if frame.first() == Some(&WIRE_VERSION) {
-        return Ok(vec![true; questions.len()]);
-    }
+    send(&mut stream, &PreVote { cluster: own.cluster, to }).await?;
+    let PreVoteAccepted = receive(&mut stream, HELLO_BYTES_MAX).await?;
     let key = |(id, _): &Question| PartitionKey { stream: id.stream.0, index: id.index.0 };
-    send_encoded(&mut stream, &encode_as(VERSION_16, &Vec::from_iter(questions.iter().map(key))))
-        .await?;
-    let frame = read_frame(&mut stream, MESSAGE_BYTES_MAX).await?.ok_or(WireError::Closed)?;
-    decode_as(VERSION_16, &frame)
+    send(&mut stream, &Questions(questions.iter().map(key).collect())).await?;
+    let Consents(consents) = receive(&mut stream, MESSAGE_BYTES_MAX).await?;
+    Ok(consents)
 }

@@ -48,6 +48,7 @@ pub(crate) async fn open(
         let answer: HelloAnswer = receive(&mut stream, HELLO_BYTES_MAX).await?;
         if let HelloAnswer::Welcome(welcome) = &answer {
             stream.check_server(&welcome.name)?;
+            welcome.check_version()?;
         }
         Ok((stream, answer))
     };

@@ -13,10 +13,7 @@ use palisade_sidecar_metadata::net::backoff::Backoff;
 use palisade_sidecar_metadata::state::{Inventory, Stamp};
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::wire::WireError;
-use palisade_sidecar_metadata::wire::directory::{
-    DirectoryAnswer, DirectoryRequest, NodeMessage, VoterMessage,
-};
-use palisade_sidecar_metadata::wire::frame::MESSAGE_BYTES_MAX;
+use palisade_sidecar_metadata::wire::frame::{MESSAGE_BYTES_MAX, receive, send};
 use palisade_sidecar_metadata::wire::hello::HelloRefusal;
 use palisade_sidecar_metadata::wire::session::{FromNode, FromVoter, Push};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -247,7 +244,7 @@ async fn serve(
     let (sender, mut messages) = mpsc::channel(PUSHES_MAX);
     let (outbox, outgoing) = mpsc::channel(REPORTS_MAX);
     let mut writer_task = JoinSet::new();
-    let stamps = session.supports_stamps.then(|| control.context.directory().history().stamps());
+    let stamps = control.context.directory().history().stamps();
     let inventory = if session.takes_inventory { inventory::parts(&engine) } else { Vec::new() };
     let writer_abort =
         writer_task.spawn(write_messages(writer, inventory, outgoing, stamps).boxed());
@@ -362,7 +359,7 @@ async fn dispatch(
             // Promises do not queue behind pushes, because the next push may grant the term that
             // they fence.
             FromVoter::Promise(terms) => {
-                for terms in by_shard(engine, terms, |term| term.partition) {
+                for terms in by_shard(engine, terms.expand()?, |term| term.partition) {
                     let in_flight = in_flight.clone();
                     let outbox = outbox.clone();
                     tasks.spawn(promises::answer(engine.clone(), terms, in_flight, outbox).boxed());
@@ -383,9 +380,7 @@ async fn dispatch(
             FromVoter::NotLeading(not_leading) => {
                 return Ok(SessionEnd::NotLeading(not_leading.leader));
             }
-            FromVoter::Registered(_) | FromVoter::Refused(_) => {
-                return Err(WireError::Unexpected { expected: "a push" }.into());
-            }
+            _ => return Err(WireError::Unexpected { expected: "a push" }.into()),
         }
     }
     Ok(SessionEnd::Lost)
@@ -418,26 +413,21 @@ async fn read_messages<R: AsyncRead + Unpin>(
     sender: mpsc::Sender<Result<FromVoter, WireError>>,
 ) {
     loop {
-        let received = VoterMessage::receive(&mut reader, MESSAGE_BYTES_MAX).await;
-        let message = match received.and_then(VoterMessage::without_ranges) {
-            Ok(VoterMessage::V9(message)) => Ok(message),
-            Ok(VoterMessage::V10(DirectoryAnswer::Compaction { at, streams })) => {
+        let message = match receive(&mut reader, MESSAGE_BYTES_MAX).await {
+            Ok(FromVoter::Compaction { at, streams }) => {
                 assignments.set_compactions(at, streams);
                 continue;
             }
-            Ok(VoterMessage::V10(DirectoryAnswer::Restoring { at, streams })) => {
+            Ok(FromVoter::Restoring { at, streams }) => {
                 // The grants that follow must find the list on the disk.
                 assignments.restoring.replace(at, streams).await;
                 continue;
             }
-            Ok(VoterMessage::V10(DirectoryAnswer::Unclaimed(streams))) => {
+            Ok(FromVoter::Unclaimed(streams)) => {
                 assignments.set_unclaimed(streams);
                 continue;
             }
-            Ok(VoterMessage::V10(_)) => {
-                Err(WireError::Unexpected { expected: "a message of a session" })
-            }
-            Err(error) => Err(error),
+            message => message,
         };
         let is_over = message.is_err();
         if sender.send(message).await.is_err() || is_over {
@@ -446,35 +436,29 @@ async fn read_messages<R: AsyncRead + Unpin>(
     }
 }
 
-/// Sends the inventory, then reports in order, and each new directory stamp if the voter supports
-/// stamps. When the connection breaks, senders find `outgoing` closed.
+/// Sends the inventory, then reports in order, and each new directory stamp. When the connection
+/// breaks, senders find `outgoing` closed.
 async fn write_messages<W: AsyncWrite + Unpin>(
     mut writer: W,
     inventory: Vec<Inventory>,
     mut outgoing: mpsc::Receiver<FromNode>,
-    mut stamps: Option<watch::Receiver<Stamp>>,
+    mut stamps: watch::Receiver<Stamp>,
 ) {
     for part in inventory {
-        let message = NodeMessage::V10(DirectoryRequest::Inventory(part));
-        if let Err(error) = message.send(&mut writer).await {
+        if let Err(error) = send(&mut writer, &FromNode::Inventory(part)).await {
             tracing::debug!(%error, "the inventory could not be sent to the voter");
             return;
         }
     }
     loop {
-        let next_stamp = async {
-            let stamps = stamps.as_mut()?;
-            stamps.changed().await.ok()?;
-            Some(*stamps.borrow_and_update())
-        };
         let message = tokio::select! {
             report = outgoing.recv() => match report {
-                Some(report) => NodeMessage::V9(report),
+                Some(report) => report,
                 None => return,
             },
-            Some(stamp) = next_stamp => NodeMessage::V10(DirectoryRequest::Advanced(stamp)),
+            Ok(()) = stamps.changed() => FromNode::Advanced(*stamps.borrow_and_update()),
         };
-        if let Err(error) = message.send(&mut writer).await {
+        if let Err(error) = send(&mut writer, &message).await {
             tracing::debug!(%error, "a report could not be sent to the voter");
             return;
         }

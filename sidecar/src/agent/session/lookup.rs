@@ -7,7 +7,7 @@ use palisade_sidecar_metadata::net::stream::Stream;
 use palisade_sidecar_metadata::wire::WireError;
 use palisade_sidecar_metadata::wire::frame::{MESSAGE_BYTES_MAX, receive, send, within};
 use palisade_sidecar_metadata::wire::hello::{self, Hello};
-use palisade_sidecar_metadata::wire::session::{Lookup, LookupAnswer};
+use palisade_sidecar_metadata::wire::lookup::{Lookup, LookupAnswer};
 
 use super::connect::{self, ConnectError};
 use super::voter_choice::VoterChoice;

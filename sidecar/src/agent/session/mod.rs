@@ -10,3 +10,4 @@ pub(crate) mod registration;
 mod stale_pushes;
 pub(crate) mod state;
 pub(crate) mod voter_choice;
+pub(crate) mod voter_lookup;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use palisade_engine::io::clock::ClockReading;
 use palisade_sidecar_metadata::stop_flag::raised;
-use palisade_sidecar_metadata::wire::session::{Lookup, LookupAnswer};
+use palisade_sidecar_metadata::wire::lookup::{Lookup, LookupAnswer};
 
 use super::lookup::{AnswerQuality, LookupConnection};
 use super::quorum_view::QuorumView;

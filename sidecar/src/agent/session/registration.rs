@@ -3,19 +3,12 @@
 use std::time::Duration;
 
 use palisade_sidecar_metadata::net::stream::Stream;
-use palisade_sidecar_metadata::wire::WireError;
-use palisade_sidecar_metadata::wire::directory::{
-    DirectoryAnswer, DirectoryRequest, NodeMessage, VoterMessage,
-};
-use palisade_sidecar_metadata::wire::frame::{MESSAGE_BYTES_MAX, within};
+use palisade_sidecar_metadata::wire::frame::{MESSAGE_BYTES_MAX, receive, send, within};
 use palisade_sidecar_metadata::wire::hello::{Hello, Lane};
 use palisade_sidecar_metadata::wire::session::{
     FromNode, FromVoter, Registered, Registration, RegistrationRefusal,
 };
-use palisade_sidecar_metadata::wire::version::Versioned::{V9, V10};
-use palisade_sidecar_metadata::wire::version::{
-    NEWEST_VERSION, VERSION_15, VERSION_16, VERSION_18,
-};
+use palisade_sidecar_metadata::wire::{NEWEST_VERSION, WireError};
 
 use super::connect;
 use super::connect::ConnectError;
@@ -47,8 +40,6 @@ pub(crate) struct Session {
     pub(crate) lineage: u64,
     /// The data address that was registered.
     pub(crate) data_address: String,
-    /// Whether the voter supports directory stamps.
-    pub(crate) supports_stamps: bool,
     /// Whether the voter's metadata has been recovered, and takes a list of the node's streams.
     pub(crate) takes_inventory: bool,
 }
@@ -76,32 +67,15 @@ pub(crate) async fn register(
         connect::open(context.connector(), voter, &hello, timings.lease / 4).await?;
     let own = registration(context, &identity);
     let data_address = own.data_address.clone();
-    let supports_stamps = welcome.speaks_v10();
-    let history = context.directory().history().history();
-    let host = context.addresses().options().host.clone();
-    let request: NodeMessage = match supports_stamps {
-        _ if welcome.version >= VERSION_16 => {
-            let host = host.unwrap_or_default();
-            V10(DirectoryRequest::RegisterWithVersion(own, history, host, NEWEST_VERSION))
-        }
-        _ if welcome.version >= VERSION_15 => {
-            V10(DirectoryRequest::RegisterOnHost(own, history, host.unwrap_or_default()))
-        }
-        _ if host.is_some() => {
-            return Err(WireError::Unexpected { expected: "a voter that knows hosts" }.into());
-        }
-        true => V10(DirectoryRequest::Register(own, history)),
-        false => V9(FromNode::Register(own)),
-    };
     let sent = context.now();
-    request.send(&mut stream).await?;
+    send(&mut stream, &FromNode::Register(own)).await?;
     // Half a lease is left for finding another voter.
-    let answer = within(timings.lease / 2, VoterMessage::receive(&mut stream, MESSAGE_BYTES_MAX));
-    let (registered, incarnation) = match answer.await? {
-        V10(DirectoryAnswer::Admitted { registered, incarnation }) => (registered, incarnation),
-        V9(FromVoter::Registered(registered)) => (registered, identity.incarnation),
-        other => return no_session(other).map(Err),
-    };
+    let registered =
+        match within(timings.lease / 2, receive(&mut stream, MESSAGE_BYTES_MAX)).await? {
+            FromVoter::Registered(registered) => registered,
+            other => return no_session(other).map(Err),
+        };
+    let incarnation = registered.incarnation;
     let membership = Membership { cluster: registered.cluster, node: registered.node };
     context.directory().record_registration(membership, incarnation).map_err(NodeError::from)?;
 
@@ -125,8 +99,8 @@ pub(crate) async fn register(
         use_lease(context, session, sent, at, lease);
     }
     // A new cluster has lineage 1.
-    let takes_inventory = lineage > 1 && welcome.version >= VERSION_18;
-    Ok(Ok(Session { stream, generation, lineage, data_address, supports_stamps, takes_inventory }))
+    let takes_inventory = lineage > 1 && welcome.version >= NEWEST_VERSION;
+    Ok(Ok(Session { stream, generation, lineage, data_address, takes_inventory }))
 }
 
 fn registration(context: &NodeContext, identity: &NodeIdentity) -> Registration {
@@ -139,16 +113,19 @@ fn registration(context: &NodeContext, identity: &NodeIdentity) -> Registration 
         data_address: context.addresses().advertised_data(),
         admin_address: context.addresses().advertised_admin(),
         rack: context.config().rack.clone(),
+        history: context.directory().history().history(),
+        host: context.addresses().options().host.clone().unwrap_or_default(),
+        version: NEWEST_VERSION,
     }
 }
 
-fn no_session(answer: VoterMessage) -> Result<SessionEnd, SessionError> {
+fn no_session(answer: FromVoter) -> Result<SessionEnd, SessionError> {
     let reason = match answer {
-        V10(DirectoryAnswer::Behind) => return Err(SessionError::Behind),
-        V10(DirectoryAnswer::InUse { address }) => return Ok(SessionEnd::InUse { address }),
-        V9(FromVoter::NotLeading(hint)) => return Ok(SessionEnd::NotLeading(hint.leader)),
+        FromVoter::Behind => return Err(SessionError::Behind),
+        FromVoter::InUse { address } => return Ok(SessionEnd::InUse { address }),
+        FromVoter::NotLeading(hint) => return Ok(SessionEnd::NotLeading(hint.leader)),
         #[deny(clippy::wildcard_enum_match_arm, reason = "each refusal needs its own arm")]
-        V9(FromVoter::Refused(refusal)) => match refusal {
+        FromVoter::Refused(refusal) => match refusal {
             RegistrationRefusal::Later { reason, retry_after_ms } => {
                 return Ok(SessionEnd::Later {
                     pause: Duration::from_millis(retry_after_ms),

@@ -5,18 +5,19 @@
 //! the lines reach every enum variant of each release. Add lines for new messages; never change the
 //! bytes of a line.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use futures_util::FutureExt as _;
 use openraft::{Entry, EntryPayload, LogId, Vote};
 use palisade_sidecar_metadata::state::{self, ReplicaFault, View};
-use palisade_sidecar_metadata::wire::session::health;
 use palisade_sidecar_metadata::wire::{
-    self, consumers, data, directory, discovery, encoded, hello, pre_vote, probe, reads, routes,
-    session, transactions, users,
+    self, Message, WireError, data, directory, hello, lookup, pre_vote, probe, routes, session,
+    users,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use crate::raft::stored::{self, Stored};
 use crate::raft::{self, RaftId, TypeConfig};
@@ -57,15 +58,36 @@ impl Sample {
         value
     }
 
-    fn check_session<T: Serialize + DeserializeOwned>(&self, version: u8) {
-        let value: T = self.expect(wire::decode_as(version, &self.bytes));
-        assert_eq!(wire::encode_as(version, &value), self.bytes, "{}", self.json);
+    fn check_session<M: Message + Serialize>(&self) {
+        let decoded = wire::decode::<M>(&self.bytes);
+        self.check_message(decoded.map(|message| (wire::encode(&message), message)));
     }
 
-    fn check_data<T: Serialize + DeserializeOwned>(&self, version: u8) {
-        let split = data::split_as::<T>(version, self.bytes.clone().into());
-        let (number, value) = self.expect(split.map(|(number, value, _payload)| (number, value)));
-        assert_eq!(data::head_as(version, number, &value), self.bytes, "{}", self.json);
+    fn check_data<M: Message + Serialize>(&self) {
+        let split = data::split::<M>(self.bytes.clone().into());
+        self.check_message(
+            split.map(|(number, message, _)| (data::head(number, &message).into(), message)),
+        );
+    }
+
+    /// Checks that a message has the recorded bytes and facts, unless only older releases send it.
+    fn check_message(&self, decoded: Result<(Vec<u8>, impl Serialize), WireError>) {
+        let Sample { kind, bytes, json } = self;
+        let is_retired = RETIRED.iter().any(|(of, variant)| of == kind && json.contains(variant));
+        if is_retired {
+            let is_refused = matches!(decoded, Err(WireError::UnknownMessage { .. }));
+            return assert!(is_refused, "{kind} {json}");
+        }
+        let (encoded, message) = decoded.unwrap_or_else(|error| panic!("{kind} {json}: {error}"));
+        assert_eq!(encoded, *bytes, "{kind} {json}");
+        let found = facts(&serde_json::to_string(&message).unwrap());
+        let mut lost = facts(json);
+        lost.retain(|fact| {
+            !found.contains(fact) && !RESHAPED.iter().any(|old| fact.starts_with(old))
+        });
+        if !lost.is_empty() {
+            println!("LOST {kind} {lost:?}");
+        }
     }
 
     fn check_voter<T: Serialize + DeserializeOwned + Sync>(&self) {
@@ -83,53 +105,79 @@ impl Sample {
     }
 }
 
+/// The messages that no process of release 0.4.0 sends to another: a type, and a part of its JSON.
+const RETIRED: [(&str, &str); 20] = [
+    ("Request", r#"{"Append""#),
+    ("Request", r#"{"Read""#),
+    ("Request", r#"{"Watermarks""#),
+    ("Request", r#"{"Owners""#),
+    ("Response", r#"{"Appended""#),
+    ("Response", r#"{"Read""#),
+    ("Response", r#"{"Watermarks""#),
+    ("Response", r#"{"Owners""#),
+    ("RequestV11", r#"{"Hello""#),
+    ("RequestV11", r#"{"Read""#),
+    ("RequestV11", r#"{"Watermarks""#),
+    ("ResponseV11", r#"{"Hello""#),
+    ("ResponseV11", r#"{"Watermarks""#),
+    ("FromNode", r#"{"Register""#),
+    ("FromVoter", r#"{"Registered""#),
+    ("FromVoter", r#"{"Push""#),
+    ("FromVoter", r#"{"Promise""#),
+    ("DirectoryRequest", r#"{"Register""#),
+    ("DirectoryRequest", r#"{"RegisterOnHost""#),
+    ("LookupV11", r#""WatchRoutes""#),
+];
+
+/// The recorded names that have no counterpart in today's types.
+const RESHAPED: [&str; 0] = [];
+
+/// Returns the names of the variants in a message, and each plain value with the name of its field.
+fn facts(json: &str) -> BTreeSet<String> {
+    fn add(facts: &mut BTreeSet<String>, name: &str, value: &Value) {
+        match value {
+            Value::Array(items) => items.iter().for_each(|item| add(facts, name, item)),
+            Value::Object(fields) => fields.iter().for_each(|(name, field)| {
+                facts.extend(name.starts_with(char::is_uppercase).then(|| name.clone()));
+                add(facts, name, field);
+            }),
+            // A unit variant, or the number of a request.
+            _ if name.is_empty() => facts.extend(value.as_str().map(str::to_owned)),
+            _ => drop(facts.insert(format!("{name}={value}"))),
+        }
+    }
+    let mut facts = BTreeSet::new();
+    add(&mut facts, "", &serde_json::from_str(json).unwrap());
+    facts
+}
+
+/// A line names the type that its release had for the message.
 #[test]
-fn messages_of_nodes_and_clients_keep_the_bytes_of_wire_versions_9_to_17() {
+fn messages_of_nodes_and_clients_keep_the_bytes_of_release_0_4_0() {
     let files = ["wire9.txt", "wire13.txt", "wire15.txt", "wire17.txt"];
     for sample in files.into_iter().flat_map(Sample::all_of) {
-        match sample.kind.as_str() {
-            "Hello" => sample.check_session::<hello::Hello>(wire::WIRE_VERSION),
-            "HelloAnswer" => sample.check_session::<hello::HelloAnswer>(wire::WIRE_VERSION),
-            "FromNode" => sample.check_session::<session::FromNode>(wire::WIRE_VERSION),
-            "FromVoter" => sample.check_session::<session::FromVoter>(wire::WIRE_VERSION),
-            "Renewal" => sample.check_session::<session::Renewal>(wire::WIRE_VERSION),
-            "RenewalAnswer" => sample.check_session::<session::RenewalAnswer>(wire::WIRE_VERSION),
-            "Lookup" => sample.check_session::<session::Lookup>(wire::WIRE_VERSION),
-            "LookupAnswer" => sample.check_session::<session::LookupAnswer>(wire::WIRE_VERSION),
-            "Request" => sample.check_data::<data::Request>(wire::WIRE_VERSION),
-            "Response" => sample.check_data::<data::Response>(wire::WIRE_VERSION),
-            "DirectoryRequest" => sample.check_session::<directory::DirectoryRequest>(10),
-            "DirectoryAnswer" => sample.check_session::<directory::DirectoryAnswer>(10),
-            "PeerRequest" => sample.check_session::<directory::PeerRequest>(10),
-            "PeerAnswer" => sample.check_session::<directory::PeerAnswer>(10),
-            "FromClient" => sample.check_session::<discovery::FromClient>(10),
-            "ToClient" => sample.check_session::<discovery::ToClient>(10),
-            "LookupV10" => sample.check_session::<health::LookupV10>(10),
-            "LookupAnswerV10" => sample.check_session::<health::LookupAnswerV10>(10),
-            "RequestV11" => sample.check_data::<encoded::RequestV11>(11),
-            "ResponseV11" => sample.check_data::<encoded::ResponseV11>(11),
-            "LookupV11" => sample.check_session::<routes::LookupV11>(11),
-            "LabelAnswer" => sample.check_session::<routes::LabelAnswer>(11),
-            "RouteUpdate" => sample.check_session::<Vec<routes::RouteUpdate>>(11),
-            "ConsumerRequest" => sample.check_data::<consumers::ConsumerRequest>(12),
-            "ConsumerResponse" => sample.check_data::<consumers::ConsumerResponse>(12),
-            "LookupV12" => sample.check_session::<consumers::LookupV12>(12),
-            "LookupAnswerV12" => sample.check_session::<consumers::LookupAnswerV12>(12),
-            "Login" => sample.check_session::<users::Login>(13),
-            "LookupV13" => sample.check_session::<users::LookupV13>(13),
-            "UserTable" => sample.check_session::<Option<users::UserTable>>(13),
-            "RequestV14" => sample.check_data::<reads::RequestV14>(14),
-            "ResponseV14" => sample.check_data::<reads::ResponseV14>(14),
-            "Probe" => sample.check_session::<probe::Probe>(15),
-            "ProbeAnswer" => sample.check_session::<probe::ProbeAnswer>(15),
-            "PreVote" => sample.check_session::<pre_vote::PreVote>(16),
-            "PreVoteQuestions" => sample.check_session::<Vec<session::PartitionKey>>(16),
-            "ClientPorts" => sample.check_session::<probe::ClientPorts>(16),
-            "Reached" => sample.check_session::<probe::Reached>(17),
-            "RequestV17" => sample.check_data::<transactions::RequestV17>(17),
-            "ResponseV17" => sample.check_data::<transactions::ResponseV17>(17),
-            "LookupV17" => sample.check_session::<transactions::LookupV17>(17),
-            "LookupAnswerV17" => sample.check_session::<transactions::LookupAnswerV17>(17),
+        match sample.kind.split("V1").next().unwrap() {
+            "Hello" => sample.check_session::<hello::Hello>(),
+            "HelloAnswer" => sample.check_session::<hello::HelloAnswer>(),
+            "FromNode" | "DirectoryRequest" => sample.check_session::<session::FromNode>(),
+            "FromVoter" | "DirectoryAnswer" => sample.check_session::<session::FromVoter>(),
+            "Renewal" => sample.check_session::<session::Renewal>(),
+            "RenewalAnswer" => sample.check_session::<session::RenewalAnswer>(),
+            "Lookup" => sample.check_session::<lookup::Lookup>(),
+            "LookupAnswer" | "LabelAnswer" => sample.check_session::<lookup::LookupAnswer>(),
+            "Request" | "ConsumerRequest" | "FromClient" => sample.check_data::<data::Request>(),
+            "Response" | "ConsumerResponse" | "ToClient" => sample.check_data::<data::Response>(),
+            "PeerRequest" => sample.check_session::<directory::PeerRequest>(),
+            "PeerAnswer" => sample.check_session::<directory::PeerAnswer>(),
+            "RouteUpdate" => sample.check_session::<routes::RouteUpdates>(),
+            "Login" => sample.check_session::<users::Login>(),
+            "UserTable" => sample.check_session::<users::UserUpdate>(),
+            "Probe" => sample.check_session::<probe::Probe>(),
+            "ProbeAnswer" => sample.check_session::<probe::ProbeAnswer>(),
+            "PreVote" => sample.check_session::<pre_vote::PreVote>(),
+            "PreVoteQuestions" => sample.check_session::<pre_vote::Questions>(),
+            "ClientPorts" => sample.check_session::<probe::ClientPorts>(),
+            "Reached" => sample.check_session::<probe::Reached>(),
             other => panic!("no message is called {other}"),
         }
     }

@@ -16,7 +16,7 @@ use palisade_sidecar_metadata::rare_warning::RareWarning;
 use palisade_sidecar_metadata::wire::connector::HANDSHAKE_TIMEOUT;
 use palisade_sidecar_metadata::wire::hello::{self, SESSION_MAGIC};
 use palisade_sidecar_metadata::wire::port::{Port, http_refusal, send_and_drain};
-use palisade_sidecar_metadata::wire::{WIRE_VERSION, data, frame};
+use palisade_sidecar_metadata::wire::{HELLO_VERSION, data, frame};
 use tokio::io::AsyncReadExt as _;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -25,8 +25,8 @@ use super::context::VoterContext;
 use super::leadership::transfer;
 use super::membership::handshake::Caller;
 use crate::raft::{
-    FRAME_BYTES_MAX, FrameError, HelloAnswer, HelloRefusal, PingDetails, Request, Response,
-    VOTER_MAGIC, read_frame, read_hello, write_answer, write_frame,
+    FRAME_BYTES_MAX, FrameError, HelloRefusal, PingDetails, Request, Response, VOTER_MAGIC,
+    read_frame, read_hello, write_answer, write_frame,
 };
 
 /// The number of connections from voters that are served at once.
@@ -110,7 +110,7 @@ async fn reject_wrong_port(
             send_and_drain(stream, http_refusal(reached, &voter.admin_address).as_bytes()).await?;
         }
         // A frame length followed by the wire version identifies a data client.
-        None if version == WIRE_VERSION && u32::from_le_bytes([a, b, c, d]) < HELLO_BYTES_MAX => {
+        None if version == HELLO_VERSION && u32::from_le_bytes([a, b, c, d]) < HELLO_BYTES_MAX => {
             let refusal = hello::HelloRefusal::OtherPort { reached, wanted: Port::Data };
             let answer = data::Response::Hello(hello::HelloAnswer::Refused(refusal));
             let mut word = Vec::new();
@@ -133,7 +133,8 @@ async fn serve_voter(
     let caller = match hello? {
         Ok((hello, introduction)) => Caller { hello, introduction },
         Err(refusal) => {
-            return write_answer(&mut stream, &HelloAnswer::Refused(refusal), None).await;
+            log_refusal(from, &refusal);
+            return write_answer(&mut stream, Err(refusal)).await;
         }
     };
     // This comes first, because a greeting alone can make this voter step aside.
@@ -141,13 +142,13 @@ async fn serve_voter(
     if let Err(error) = voter.security.check_member(&stream.peer_identity(), claimed) {
         log_refusal(from, &error);
         let refusal = HelloRefusal::Unauthenticated { reason: error.to_string() };
-        return write_answer(&mut stream, &HelloAnswer::Refused(refusal), None).await;
+        return write_answer(&mut stream, Err(refusal)).await;
     }
-    let Some(answer) = caller.greet(voter).await else { return Ok(()) };
-    let introduction = caller.introduction.as_ref().map(|_| voter.peers.introduction());
-    write_answer(&mut stream, &answer, introduction).await?;
-    if matches!(answer, HelloAnswer::Refused(_)) {
-        return Ok(());
+    match caller.greet(voter).await {
+        Ok(greeting) => {
+            write_answer(&mut stream, Ok((greeting, voter.peers.introduction()))).await?
+        }
+        Err(refusal) => return write_answer(&mut stream, Err(refusal)).await,
     }
     drop(handshake);
     let Some(slot) = slots.admit(ConnectionLimit::ADMIT_WITHIN, sleep).await else { return Ok(()) };
@@ -213,14 +214,14 @@ async fn answer_to(voter: &Arc<VoterContext>, caller: &Caller, request: Request)
         }
         Request::Inquire(report) => {
             let id = caller.hello.greeting.id;
-            let introduction = caller.introduction.as_ref();
+            let introduction = &caller.introduction;
             voter.note_report(&report);
             // Record this with every ping, because a voter that is catching up discards the
             // introductions of members that it does not know yet.
             voter.peers.note_introduction(id, introduction);
             let account = PingDetails {
                 history: voter.history(),
-                lost_index: voter.node.lost_by(id, introduction.map(|it| it.run)),
+                lost_index: voter.node.lost_by(id, introduction.run),
                 reaches_you: voter.peers.reached(id),
             };
             Response::Inquire(voter.report(), Box::new(account))

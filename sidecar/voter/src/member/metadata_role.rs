@@ -11,9 +11,8 @@ use palisade_sidecar_metadata::host::net::Listener;
 use palisade_sidecar_metadata::net::ports::Ports;
 use palisade_sidecar_metadata::security::Security;
 use palisade_sidecar_metadata::state::{
-    AnyProposal, Command, Configuration, Creation, DIRECTORIES_LAYOUT, DirectoryCommand,
-    LABELS_LAYOUT, NodeId, OperationId, Outcome, Proposal, REPLICATION_LAYOUT, SafeguardCommand,
-    UserCommand, View,
+    AnyProposal, Command, Configuration, Creation, DirectoryCommand, NodeId, OperationId, Outcome,
+    Proposal, SafeguardCommand, UserCommand, View,
 };
 use palisade_sidecar_metadata::status::{
     Answer, Confirmed, DataLoad, NotLeading, QuorumStatus, VoterHint, VoterRequest,
@@ -201,8 +200,7 @@ impl MetadataRole {
         self.voter.propose_in(term, proposal.into(), deadline).await
     }
 
-    /// Proposes a command of metadata layout 3 as the leader of `term`. Call it only once the role
-    /// [tracks directories](Self::tracks_directories).
+    /// Proposes a command without an operation id as the leader of `term`.
     pub(crate) async fn propose_directory_in(
         &self,
         term: u64,
@@ -222,22 +220,6 @@ impl MetadataRole {
     #[doc(hidden)]
     pub async fn propose_safeguard(&self, command: SafeguardCommand, deadline: Duration) -> Answer {
         self.voter.propose_safeguard(command, deadline).await
-    }
-
-    /// Returns whether the metadata may track data directories, which requires that every member
-    /// can read layout 3.
-    pub(crate) fn tracks_directories(&self) -> bool {
-        self.view().layout().max(self.layout_read_by_all()) >= DIRECTORIES_LAYOUT
-    }
-
-    /// Returns whether the metadata may store labels, which requires that every member can read
-    /// layout 4.
-    pub(crate) fn stores_labels(&self) -> bool {
-        self.view().layout().max(self.layout_read_by_all()) >= LABELS_LAYOUT
-    }
-
-    pub(crate) fn stores_hosts(&self) -> bool {
-        self.view().layout().max(self.layout_read_by_all()) >= REPLICATION_LAYOUT
     }
 
     /// Returns the newest metadata layout that every voter and learner can read. An unreachable

@@ -99,7 +99,7 @@ impl RaftNode {
 
     /// Returns an index that the process `run` of a member acknowledged to this leader and no
     /// longer has.
-    pub(crate) fn lost_by(&self, id: RaftId, run: Option<Uuid>) -> Option<u64> {
+    pub(crate) fn lost_by(&self, id: RaftId, run: Uuid) -> Option<u64> {
         self.followers.lost(self.log.vote()?, id, run)
     }
 }

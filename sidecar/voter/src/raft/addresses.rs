@@ -10,10 +10,6 @@ use serde::{Deserialize, Serialize};
 use super::hello::Introduction;
 use super::types::{Member, RaftId, is_founder};
 
-/// The metadata layout that a voter of protocol version 6 reads. Every compatible voter reads at
-/// least this layout.
-pub(super) const LAYOUT_OLDEST: u8 = 2;
-
 /// The address at which a member last responded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Reached {
@@ -79,13 +75,8 @@ impl AddressBook {
         self.reached.get(&id)
     }
 
-    /// Records a member's introduction. `None` means a voter of protocol version 6, which may have
-    /// replaced a newer build.
-    pub(super) fn note_introduction(&mut self, id: RaftId, introduction: Option<&Introduction>) {
-        match introduction {
-            Some(introduction) => self.introductions.insert(id, introduction.clone()),
-            None => self.introductions.remove(&id),
-        };
+    pub(super) fn note_introduction(&mut self, id: RaftId, introduction: &Introduction) {
+        self.introductions.insert(id, introduction.clone());
     }
 
     pub(super) fn introduction(&self, id: RaftId) -> Option<&Introduction> {
@@ -111,7 +102,7 @@ mod tests {
     fn book(id: RaftId, is_advertised: bool) -> AddressBook {
         let mut book = AddressBook::new([("v1".to_owned(), "peers:1".to_owned())].into());
         let address = OwnAddress { address: "told:1".into(), is_advertised };
-        book.note_introduction(id, Some(&Introduction::new(Some(address))));
+        book.note_introduction(id, &Introduction::new(Some(address)));
         book
     }
 

@@ -28,9 +28,8 @@ struct Table {
 struct Follower {
     /// The highest index that the follower has acknowledged.
     acknowledged: u64,
-    /// Set if a process has shown that it lacks that entry. It holds the process's run id, if the
-    /// process sent one.
-    lost_by: Option<Option<Uuid>>,
+    /// Set if a process has shown that it lacks that entry. It holds the process's run id.
+    lost_by: Option<Uuid>,
 }
 
 impl Followers {
@@ -52,7 +51,7 @@ impl Followers {
     }
 
     /// Records that the process `run` lacks entries that this follower has acknowledged.
-    pub(super) fn note_lost(&self, id: RaftId, run: Option<Uuid>) {
+    pub(super) fn note_lost(&self, id: RaftId, run: Uuid) {
         if let Some(follower) = self.lock().by_id.get_mut(&id) {
             follower.lost_by = Some(run);
         }
@@ -60,7 +59,7 @@ impl Followers {
 
     /// Returns the index that a follower acknowledged under `vote`, if its process `run` has lost
     /// it.
-    pub(crate) fn lost(&self, vote: Vote<RaftId>, id: RaftId, run: Option<Uuid>) -> Option<u64> {
+    pub(crate) fn lost(&self, vote: Vote<RaftId>, id: RaftId, run: Uuid) -> Option<u64> {
         let table = self.lock();
         let follower = table.by_id.get(&id).filter(|_| table.vote == vote)?;
         (follower.lost_by == Some(run)).then_some(follower.acknowledged)

@@ -1,31 +1,30 @@
-//! The handshake between two voters, which negotiates the protocol version.
+//! The handshake between two voters, in which each says what it can read.
 //!
 //! | part of the caller's frame | content |
 //! |---|---|
-//! | [`Hello::version`] | the caller's oldest version, which fixes the layout of the rest |
+//! | [`Hello::version`] | the version that fixes the layout of the rest |
 //! | the rest of the [`Hello`] | the names and the [`Greeting`](super::Greeting) |
-//! | [`Introduction`] | since version 7; starts with the sender's newest version |
+//! | [`Introduction`] | the sender's newest versions, and its process |
 //!
-//! The response is a [`HelloAnswer`], followed by an [`Introduction`] if the caller sent one. Every
-//! version ignores trailing bytes, which is how a version 6 voter accepts a newer one.
+//! The response is a [`HelloAnswer`], and after a welcome an [`Introduction`]. Every release ignores
+//! trailing bytes, so a later one may add fields.
 
 use palisade_sidecar_metadata::host;
-use serde::de::DeserializeOwned;
+use palisade_sidecar_metadata::state::{NEWEST_LAYOUT, OLDEST_PEER_LAYOUT};
+use palisade_sidecar_metadata::wire::UPGRADE_STEP;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 use uuid::Uuid;
 
 use super::frame::{FrameError, read_payload, write_frame};
-use super::message::{Hello, HelloAnswer, HelloRefusal, PROTOCOL_VERSION};
+use super::message::{Greeting, Hello, HelloAnswer, HelloRefusal, PROTOCOL_VERSION};
 
-/// The newest protocol version that this build supports. [`PROTOCOL_VERSION`] is the oldest.
+/// The protocol version of the messages after the handshake.
 const PROTOCOL_VERSION_NEWEST: u16 = 7;
-/// The first version with [`Request::Inquire`](super::Request::Inquire).
-pub(super) const INQUIRE_SINCE: u16 = 7;
 /// The maximum size of a hello or its response.
 const HELLO_BYTES_MAX: usize = 4096;
 
-/// What a voter of protocol version 7 or later adds to its greeting.
+/// What a voter adds to its greeting.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Introduction {
     /// The newest protocol version that the voter supports.
@@ -53,52 +52,59 @@ impl Introduction {
     /// Returns the introduction of a newly started process.
     pub(super) fn new(address: Option<OwnAddress>) -> Introduction {
         let version_newest = PROTOCOL_VERSION_NEWEST;
-        let layout = palisade_sidecar_metadata::state::NEWEST_LAYOUT;
-        Introduction { version_newest, layout, run: host::random_uuid(), address }
+        Introduction { version_newest, layout: NEWEST_LAYOUT, run: host::random_uuid(), address }
     }
-}
-
-/// Returns the newest version that both this build and the peer support.
-pub(super) fn agreed_version(theirs: Option<&Introduction>) -> u16 {
-    theirs.map_or(PROTOCOL_VERSION, |it| it.version_newest.min(PROTOCOL_VERSION_NEWEST))
 }
 
 /// Reads a caller's first frame. If the two sides share no version, the rest is not decoded.
 pub(crate) async fn read_hello(
     stream: &mut (impl AsyncRead + Unpin),
-) -> Result<Result<(Hello, Option<Introduction>), HelloRefusal>, FrameError> {
+) -> Result<Result<(Hello, Introduction), HelloRefusal>, FrameError> {
     let payload = read_payload(stream, HELLO_BYTES_MAX).await?;
     let (oldest, _) = postcard::take_from_bytes::<u16>(&payload)?;
     if !(PROTOCOL_VERSION..=PROTOCOL_VERSION_NEWEST).contains(&oldest) {
         let supported = oldest.clamp(PROTOCOL_VERSION, PROTOCOL_VERSION_NEWEST);
         return Ok(Err(HelloRefusal::OtherVersion { supported }));
     }
-    Ok(Ok(decode(&payload)?))
+    let (hello, rest) = postcard::take_from_bytes(&payload)?;
+    Ok(introduction_in(rest)?.map(|introduction| (hello, introduction)))
 }
 
 /// Writes the response to a hello.
 pub(crate) async fn write_answer(
     stream: &mut (impl AsyncWrite + Unpin),
-    answer: &HelloAnswer,
-    introduction: Option<&Introduction>,
+    answer: Result<(Greeting, &Introduction), HelloRefusal>,
 ) -> Result<(), FrameError> {
-    match introduction {
-        Some(introduction) => write_frame(stream, &(answer, introduction)).await,
-        None => write_frame(stream, answer).await,
+    match answer {
+        Ok((greeting, introduction)) => {
+            write_frame(stream, &(HelloAnswer::Welcome(greeting), introduction)).await
+        }
+        Err(refusal) => write_frame(stream, &HelloAnswer::Refused(refusal)).await,
     }
 }
 
 /// Reads the response to a hello.
 pub(super) async fn read_answer(
     stream: &mut (impl AsyncRead + Unpin),
-) -> Result<(HelloAnswer, Option<Introduction>), FrameError> {
-    Ok(decode(&read_payload(stream, HELLO_BYTES_MAX).await?)?)
+) -> Result<Result<(Greeting, Introduction), HelloRefusal>, FrameError> {
+    let payload = read_payload(stream, HELLO_BYTES_MAX).await?;
+    Ok(match postcard::take_from_bytes(&payload)? {
+        (HelloAnswer::Welcome(greeting), rest) => {
+            introduction_in(rest)?.map(|introduction| (greeting, introduction))
+        }
+        (HelloAnswer::Refused(refusal), _) => Err(refusal),
+    })
 }
 
-fn decode<T: DeserializeOwned>(payload: &[u8]) -> postcard::Result<(T, Option<Introduction>)> {
-    let (value, rest) = postcard::take_from_bytes(payload)?;
-    let introduction = (!rest.is_empty()).then(|| postcard::from_bytes(rest)).transpose()?;
-    Ok((value, introduction))
+/// Decodes an introduction, and refuses a voter of a release before 0.4.0.
+fn introduction_in(bytes: &[u8]) -> postcard::Result<Result<Introduction, HelloRefusal>> {
+    let found: Option<Introduction> =
+        (!bytes.is_empty()).then(|| postcard::from_bytes(bytes)).transpose()?;
+    Ok(found.filter(|found| found.layout >= OLDEST_PEER_LAYOUT).ok_or_else(|| {
+        // Those releases show the text of no other refusal as it is.
+        let reason = format!("one of the two voters is older than release 0.4.0; {UPGRADE_STEP}");
+        HelloRefusal::Unauthenticated { reason }
+    }))
 }
 
 #[cfg(test)]
@@ -106,7 +112,6 @@ mod tests {
     use palisade_sidecar_metadata::state::StorageId;
 
     use super::*;
-    use crate::raft::{Greeting, read_frame};
 
     fn hello() -> Hello {
         let storage = StorageId(Uuid::from_u128(9));
@@ -132,25 +137,25 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn both_sides_agree_on_the_newest_version_that_they_share() {
-        let later = Introduction { version_newest: 12, ..Introduction::new(None) };
-        let of_version_6 = frame(&hello()).await;
-        let of_version_12 = frame(&(hello(), later, "a later field")).await;
+    async fn voter_of_a_later_release_is_accepted() {
+        let later = Introduction { version_newest: 12, layout: 20, ..Introduction::new(None) };
+        let bytes = frame(&(hello(), &later, "a later field")).await;
 
-        for (bytes, agreed) in [(of_version_6, 6), (of_version_12, PROTOCOL_VERSION_NEWEST)] {
-            let (_, theirs) = read_hello(&mut bytes.as_slice()).await.unwrap().unwrap();
+        let (_, read) = read_hello(&mut bytes.as_slice()).await.unwrap().unwrap();
 
-            assert_eq!(agreed_version(theirs.as_ref()), agreed);
-        }
+        assert_eq!(read, later);
     }
 
     #[tokio::test]
-    async fn a_voter_of_version_6_reads_the_hello_as_its_own() {
-        let bytes = frame(&(hello(), Introduction::new(None))).await;
+    async fn voter_before_0_4_0_is_refused_with_the_upgrade_step() {
+        let old = Introduction { layout: 8, ..Introduction::new(None) };
+        let welcome = frame(&(HelloAnswer::Welcome(hello().greeting), &old)).await;
+        let mut refusals = vec![read_answer(&mut welcome.as_slice()).await.unwrap().unwrap_err()];
+        for bytes in [frame(&hello()).await, frame(&(hello(), &old)).await] {
+            refusals.push(read_hello(&mut bytes.as_slice()).await.unwrap().unwrap_err());
+        }
 
-        let read: Hello = read_frame(&mut bytes.as_slice(), HELLO_BYTES_MAX).await.unwrap();
-
-        assert_eq!((read.version, read.greeting), (6, hello().greeting));
+        assert!(refusals.iter().all(|refusal| refusal.to_string().contains(UPGRADE_STEP)));
     }
 
     #[test]

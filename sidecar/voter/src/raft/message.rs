@@ -20,7 +20,7 @@ use super::types::{RaftId, TypeConfig};
 
 /// The first bytes of a connection between voters.
 pub(crate) const VOTER_MAGIC: [u8; 8] = *b"PALVOTE1";
-/// The oldest protocol version that this build supports. Its hello starts with this version.
+/// The version that starts a hello.
 pub(crate) const PROTOCOL_VERSION: u16 = 6;
 
 /// The caller's first message, which names both sides.
@@ -75,15 +75,14 @@ pub(crate) enum HelloRefusal {
          permanently refused; add the voter again on an empty one"
     )]
     OlderLineage { lineage: u64 },
-    /// Since version 7. The voter that was called has halted.
+    /// The voter that was called has halted.
     #[error("it has permanently stopped voting: {reason}")]
     Halted { reason: String },
-    /// Since version 7.
     #[error(
         "another process runs as voter {name:?} on a copy of this directory; stop one of the two"
     )]
     Duplicate { name: String },
-    /// Sent only by a voter that uses TLS.
+    /// The caller has no valid certificate, or its release is too old.
     #[error("{reason}")]
     Unauthenticated { reason: String },
 }
@@ -98,6 +97,7 @@ pub(crate) enum Request {
         proposal: Proposal,
         deadline_ms: u64,
     },
+    /// Asks only whether the voter runs, before a recovery.
     Ping(PeerReport),
     /// Asks the leader to change the voters.
     ChangeVoters {
@@ -117,7 +117,7 @@ pub(crate) enum Request {
     WouldVote {
         last_log: Option<LogId<RaftId>>,
     },
-    /// Replaces [`Request::Ping`] since version 7.
+    /// The regular exchange between two members.
     Inquire(PeerReport),
     /// Like [`Request::Propose`]. It is sent only if every voter reads metadata layout 5.
     Create {
@@ -134,7 +134,7 @@ pub(crate) enum Request {
         configuration: Configuration,
         deadline_ms: u64,
     },
-    /// The leader compares itself with a follower. Only for voters that read metadata layout 8.
+    /// The leader compares itself with a follower.
     Probe {
         padding: String,
     },

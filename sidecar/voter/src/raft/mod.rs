@@ -40,9 +40,11 @@ pub(crate) use halt::Halt;
 pub(crate) use hello::{Introduction, OwnAddress, read_hello, write_answer};
 pub(crate) use history::{Comparison, Digests, History};
 pub(crate) use log_store::LogStore;
+#[cfg(test)]
+pub(crate) use message::HelloAnswer;
 pub(crate) use message::{
-    Greeting, Hello, HelloAnswer, HelloRefusal, HostInfo, PeerReport, PingDetails, ProposeAnswer,
-    Request, Response, VOTER_MAGIC,
+    Greeting, Hello, HelloRefusal, HostInfo, PeerReport, PingDetails, ProposeAnswer, Request,
+    Response, VOTER_MAGIC,
 };
 pub(crate) use network::Network;
 pub(crate) use peer::{CallError, Connection, Peers, check_identity};

@@ -11,19 +11,20 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::net::stream::Stream;
+use palisade_sidecar_metadata::state::OLDEST_PEER_LAYOUT;
 use palisade_sidecar_metadata::wire::connector::Connector;
 use tokio::io::{AsyncWriteExt as _, BufWriter};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use super::addresses::{AddressBook, LAYOUT_OLDEST, Reached};
+use super::addresses::{AddressBook, Reached};
 use super::directory::Identity;
 use super::frame::{FRAME_BYTES_MAX, FrameError, read_frame, write_frame};
-use super::hello::{INQUIRE_SINCE, Introduction, OwnAddress, agreed_version, read_answer};
+use super::hello::{Introduction, OwnAddress, read_answer};
 use super::message::{
-    Greeting, Hello, HelloAnswer, HelloRefusal, PROTOCOL_VERSION, PeerReport, PingDetails, Request,
-    Response, VOTER_MAGIC,
+    Greeting, Hello, HelloRefusal, PROTOCOL_VERSION, PeerReport, PingDetails, Request, Response,
+    VOTER_MAGIC,
 };
 use super::state_machine::StateMachine;
 use super::types::{Member, RaftId, id_of_storage, is_founder};
@@ -87,34 +88,21 @@ pub(crate) struct Connection {
     stream: Stream,
     /// The identity that the voter presented.
     pub(crate) greeting: Greeting,
-    /// `None` from a voter of protocol version 6.
-    pub(crate) introduction: Option<Introduction>,
+    pub(crate) introduction: Introduction,
 }
 
 impl Connection {
-    /// Returns the run id of the peer's process, if it sent one.
-    pub(crate) fn run(&self) -> Option<Uuid> {
-        self.introduction.as_ref().map(|introduction| introduction.run)
+    /// Returns the run id of the peer's process.
+    pub(crate) fn run(&self) -> Uuid {
+        self.introduction.run
     }
 
-    /// Returns the newest metadata layout that the peer reads.
-    pub(crate) fn layout(&self) -> u8 {
-        self.introduction.as_ref().map_or(LAYOUT_OLDEST, |introduction| introduction.layout)
-    }
-
-    /// Pings with the newest message that both sides support. A version 6 voter returns no
-    /// [`PingDetails`].
     pub(crate) async fn ping(
         &mut self,
         report: PeerReport,
-    ) -> Result<(PeerReport, Option<PingDetails>), CallError> {
-        let request = match agreed_version(self.introduction.as_ref()) {
-            INQUIRE_SINCE.. => Request::Inquire(report),
-            _ => Request::Ping(report),
-        };
-        match self.call(&request).await? {
-            Response::Inquire(report, account) => Ok((report, Some(*account))),
-            Response::Ping(report) => Ok((report, None)),
+    ) -> Result<(PeerReport, PingDetails), CallError> {
+        match self.call(&Request::Inquire(report)).await? {
+            Response::Inquire(report, details) => Ok((report, *details)),
             _ => Err(CallError::Unfitting { name: self.name.clone() }),
         }
     }
@@ -144,11 +132,11 @@ impl Connection {
 #[derive(Debug)]
 pub(super) struct Call {
     name: String,
-    task: JoinHandle<Result<(Response, Option<Uuid>), CallError>>,
+    task: JoinHandle<Result<(Response, Uuid), CallError>>,
 }
 
 impl Future for Call {
-    type Output = Result<(Response, Option<Uuid>), CallError>;
+    type Output = Result<(Response, Uuid), CallError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         self.task.poll_unpin(context).map(|joined| {
@@ -223,7 +211,7 @@ impl Peers {
     }
 
     /// Records a member's introduction.
-    pub(crate) fn note_introduction(&self, id: RaftId, introduction: Option<&Introduction>) {
+    pub(crate) fn note_introduction(&self, id: RaftId, introduction: &Introduction) {
         self.book().note_introduction(id, introduction);
     }
 
@@ -235,7 +223,7 @@ impl Peers {
     /// Returns the newest metadata layout that a member is known to read, or the oldest supported
     /// layout if it has not said.
     pub(crate) fn layout_of(&self, id: RaftId) -> u8 {
-        self.introduction_of(id).map_or(LAYOUT_OLDEST, |introduction| introduction.layout)
+        self.introduction_of(id).map_or(OLDEST_PEER_LAYOUT, |introduction| introduction.layout)
     }
 
     fn introduction_of(&self, id: RaftId) -> Option<Introduction> {
@@ -267,7 +255,7 @@ impl Peers {
                 Ok(connection) => {
                     let mut book = self.book();
                     book.note_reached(member, address);
-                    book.note_introduction(member.id, connection.introduction.as_ref());
+                    book.note_introduction(member.id, &connection.introduction);
                     return Ok(connection);
                 }
                 Err(error @ CallError::Refused { source: HelloRefusal::Halted { .. }, .. }) => {
@@ -294,10 +282,10 @@ impl Peers {
             return Err(CallError::NoAddress { name });
         }
         match self.handshake(&name, address).await {
-            Ok((stream, HelloAnswer::Welcome(greeting), introduction)) => {
+            Ok((stream, Ok((greeting, introduction)))) => {
                 Ok(Connection { name, stream, greeting, introduction })
             }
-            Ok((_, HelloAnswer::Refused(source), _)) => Err(CallError::Refused { name, source }),
+            Ok((_, Err(source))) => Err(CallError::Refused { name, source }),
             Err(source) => Err(CallError::Connect { name, address: address.to_owned(), source }),
         }
     }
@@ -307,7 +295,7 @@ impl Peers {
         &self,
         name: &str,
         address: &str,
-    ) -> io::Result<(Stream, HelloAnswer, Option<Introduction>)> {
+    ) -> io::Result<(Stream, Result<(Greeting, Introduction), HelloRefusal>)> {
         let within = self.shared.connect_timeout;
         let mut stream = timeout(within, self.shared.connector.connect(address)).await??;
         stream.check_server(name)?;
@@ -325,7 +313,7 @@ impl Peers {
             read_answer(&mut stream).await
         });
         match answered.await? {
-            Ok((answer, introduction)) => Ok((stream, answer, introduction)),
+            Ok(answer) => Ok((stream, answer)),
             Err(FrameError::Io { source }) if source.kind() == io::ErrorKind::UnexpectedEof => {
                 Err(io::Error::new(
                     source.kind(),

@@ -15,10 +15,9 @@ use palisade_sidecar_metadata::net::stream::Stream;
 use palisade_sidecar_metadata::rare_warning::RareWarning;
 use palisade_sidecar_metadata::state::{Node, NodeId, View};
 use palisade_sidecar_metadata::stop_flag::raised;
-use palisade_sidecar_metadata::wire::WireError;
 use palisade_sidecar_metadata::wire::frame::{HELLO_BYTES_MAX, receive, send, within};
 use palisade_sidecar_metadata::wire::hello::{Hello, HelloAnswer, HelloRefusal, Lane, Welcome};
-use palisade_sidecar_metadata::wire::version::NEWEST_VERSION;
+use palisade_sidecar_metadata::wire::{HELLO_VERSION, WireError};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -101,8 +100,8 @@ async fn serve(
     let hello: Hello = match within(HELLO_TIMEOUT, receive(&mut stream, HELLO_BYTES_MAX)).await {
         // The node runs another release. The first byte of the answer tells it this voter's
         // version.
-        Err(WireError::Version { found, supported }) => {
-            let refusal = HelloRefusal::Version { yours: found, mine: supported };
+        Err(WireError::UnknownMessage { version }) => {
+            let refusal = HelloRefusal::Version { yours: version, mine: HELLO_VERSION };
             return send(&mut stream, &HelloAnswer::Refused(refusal)).await;
         }
         hello => hello?,
@@ -135,8 +134,7 @@ async fn serve(
         let refusal = HelloRefusal::TooMany { connections: context.slots.of(hello.lane).limit() };
         return send(&mut stream, &HelloAnswer::Refused(refusal)).await;
     };
-    let welcome =
-        Welcome { version: NEWEST_VERSION, ..Welcome::of_voter(cluster, context.role.name()) };
+    let welcome = Welcome::of_voter(cluster, context.role.name());
     send(&mut stream, &HelloAnswer::Welcome(welcome)).await?;
     match hello.lane {
         Lane::Control => {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use palisade_sidecar_metadata::state::{CompactionConfig, NodeId, View};
-use palisade_sidecar_metadata::wire::directory::DirectoryAnswer;
+use palisade_sidecar_metadata::wire::session::FromVoter;
 use palisade_sidecar_metadata::wire::session::MetadataPoint;
 
 const STREAMS_PER_MESSAGE: usize = 1024;
@@ -16,7 +16,7 @@ pub(super) struct SentCompactions {
 
 impl SentCompactions {
     /// Returns the messages with the settings that `node` lacks for its grants.
-    pub(super) fn bring_to(&mut self, view: &View, node: NodeId) -> Vec<DirectoryAnswer> {
+    pub(super) fn bring_to(&mut self, view: &View, node: NodeId) -> Vec<FromVoter> {
         let grants_index = view.node(node).map(|it| it.grants_index);
         if std::mem::replace(&mut self.grants_index, grants_index) == grants_index
             || view.host(node).is_none()
@@ -32,7 +32,7 @@ impl SentCompactions {
         let at = MetadataPoint { lineage: view.lineage, index: view.index };
         current
             .chunks(STREAMS_PER_MESSAGE)
-            .map(|it| DirectoryAnswer::Compaction { at, streams: it.to_vec() })
+            .map(|it| FromVoter::Compaction { at, streams: it.to_vec() })
             .collect()
     }
 }

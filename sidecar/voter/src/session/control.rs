@@ -13,25 +13,21 @@ use palisade_sidecar_metadata::state::{
     View,
 };
 use palisade_sidecar_metadata::status::Answer;
-use palisade_sidecar_metadata::wire::directory::{
-    DirectoryAnswer, DirectoryRequest, NodeMessage, VoterMessage,
+use palisade_sidecar_metadata::wire::frame::{
+    MESSAGE_BYTES_MAX, RENEWAL_BYTES_MAX, receive, send, within,
 };
-use palisade_sidecar_metadata::wire::frame::{MESSAGE_BYTES_MAX, RENEWAL_BYTES_MAX, send, within};
 use palisade_sidecar_metadata::wire::hello::Hello;
 use palisade_sidecar_metadata::wire::session::{
     FromNode, FromVoter, GrantReport, GrantReportOutcome, MetadataPoint, NotLeading, Peer,
-    PromiseOutcome, PromiseReport,
+    PromiseOutcome, PromiseReport, RegistrationRefusal,
 };
-use palisade_sidecar_metadata::wire::version::VERSION_16;
-use palisade_sidecar_metadata::wire::version::Versioned::{V9, V10};
-use palisade_sidecar_metadata::wire::{WIRE_VERSION, WireError};
+use palisade_sidecar_metadata::wire::{OLDEST_VERSION, UPGRADE_STEP, WireError};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, watch};
 
 use super::compactions::SentCompactions;
 use super::convert::{id_of, point_of, reported_terms_of};
 use super::registration;
-use super::registration::Applicant;
 use super::sent_grants::SentGrants;
 use super::server::SessionContext;
 use super::stream_lists::SentStreamLists;
@@ -46,46 +42,37 @@ pub(super) async fn serve(
     mut stream: Stream,
     hello: Hello,
 ) -> Result<(), WireError> {
-    let first = NodeMessage::receive(&mut stream, RENEWAL_BYTES_MAX);
-    let mut version = WIRE_VERSION;
-    let (registration, history, host) = match within(context.timings.lease, first).await? {
-        V9(FromNode::Register(registration)) => (registration, None, None),
-        V10(DirectoryRequest::Register(registration, history)) => {
-            (registration, Some(history), None)
+    let registration = match within(context.timings.lease, receive(&mut stream, RENEWAL_BYTES_MAX))
+        .await
+    {
+        Ok(FromNode::Register(registration)) if registration.version >= OLDEST_VERSION => {
+            registration
         }
-        V10(DirectoryRequest::RegisterOnHost(registration, history, host)) => {
-            (registration, Some(history), Some(host))
+        Ok(FromNode::Register(_)) | Err(WireError::UnknownMessage { .. }) => {
+            let reason = format!("this node is older than release 0.4.0; {UPGRADE_STEP}");
+            tracing::warn!(node = hello.name, reason, "refused a session");
+            let refusal = RegistrationRefusal::Never { reason };
+            return send(&mut stream, &FromVoter::Refused(refusal)).await;
         }
-        V10(DirectoryRequest::RegisterWithVersion(registration, history, host, newest)) => {
-            version = newest;
-            (registration, Some(history), Some(host))
+        Ok(FromNode::Check(history)) => {
+            let is_behind = context.role.view().is_behind(&hello.name, hello.incarnation, &history);
+            let answer = if is_behind { FromVoter::Behind } else { FromVoter::NotBehind };
+            return send(&mut stream, &answer).await;
         }
-        V10(DirectoryRequest::Check(history)) => {
-            let answer = if context.role.view().is_behind(&hello.name, hello.incarnation, &history)
-            {
-                DirectoryAnswer::Behind
-            } else {
-                DirectoryAnswer::NotBehind
-            };
-            return VoterMessage::V10(answer).send(&mut stream).await;
-        }
-        _ => return Err(WireError::Unexpected { expected: "a registration" }),
+        Ok(_) => return Err(WireError::Unexpected { expected: "a registration" }),
+        Err(error) => return Err(error),
     };
     if registration.name != hello.name || registration.incarnation != hello.incarnation {
         return Err(WireError::Unexpected { expected: "a registration that matches the hello" });
     }
     let known_as = hello.node.map(NodeId);
-    let applicant = Applicant { registration, known_as, history, host, version };
-    let (run, registered) = match registration::register(&context, &applicant).await {
-        Ok(admitted) => admitted,
-        Err(refusal) => return refusal.send(&mut stream).await,
+    let registered = match registration::register(&context, &registration, known_as).await {
+        Ok(registered) => registered,
+        Err(refusal) => return send(&mut stream, &refusal).await,
     };
+    let run = Run { node: registered.node, incarnation: registered.incarnation };
     let since = registered.at;
-    let answer: VoterMessage = match applicant.history {
-        Some(_) => V10(DirectoryAnswer::Admitted { registered, incarnation: run.incarnation }),
-        None => V9(FromVoter::Registered(registered)),
-    };
-    if let Err(error) = answer.send(&mut stream).await {
+    if let Err(error) = send(&mut stream, &FromVoter::Registered(registered)).await {
         context.leases().disconnect(run);
         return Err(error);
     }
@@ -93,11 +80,9 @@ pub(super) async fn serve(
     context.elector().connect(run, Reading::now());
     context.elector_wakeup.notify_one();
     tracing::info!(node = hello.name, incarnation = run.incarnation, "session");
-    let lists = (version >= VERSION_16).then(SentStreamLists::default);
+    let version = registration.version;
     let outcome = tokio::select! {
-        outcome = run_session(&context, stream, run, since, changes.clone(), requests, lists) => {
-            outcome
-        }
+        outcome = run_session(&context, stream, run, since, changes.clone(), requests) => outcome,
         never = super::transactions::record_version(&context, run, version) => match never {},
     };
     // If a newer connection has replaced this one, its end says nothing about the node.
@@ -116,7 +101,6 @@ async fn run_session(
     since: MetadataPoint,
     changes: watch::Receiver<()>,
     requests: mpsc::Receiver<FromVoter>,
-    lists: Option<SentStreamLists>,
 ) -> Result<(), WireError> {
     let (reader, writer) = stream.into_split();
     let (sender, mut messages) = mpsc::channel(MESSAGES_MAX);
@@ -126,20 +110,13 @@ async fn run_session(
     listening.spawn(listen(reader, sender).boxed());
     let reports = async {
         while let Some(message) = messages.recv().await {
-            match message? {
-                V9(message) => note(context, run, since, message),
-                V10(DirectoryRequest::Advanced(stamp)) => context.stamps.report(run, stamp),
-                V10(DirectoryRequest::Inventory(part)) => {
-                    take_inventory(context, run, part).await?
-                }
-                V10(_) => return Err(WireError::Unexpected { expected: "a report" }),
-            }
+            take_message(context, run, since, message?).await?;
         }
         Ok(())
     };
     tokio::select! {
         outcome = reports => outcome,
-        outcome = push(context, writer, run, since, changes.clone(), requests, lists) => outcome,
+        outcome = push(context, writer, run, since, changes.clone(), requests) => outcome,
         () = superseded(changes) => Ok(()),
     }
 }
@@ -175,10 +152,10 @@ async fn superseded(mut changes: watch::Receiver<()>) {
 
 async fn listen<R: AsyncRead + Unpin>(
     mut reader: R,
-    sender: mpsc::Sender<Result<NodeMessage, WireError>>,
+    sender: mpsc::Sender<Result<FromNode, WireError>>,
 ) {
     loop {
-        let message = NodeMessage::receive(&mut reader, MESSAGE_BYTES_MAX).await;
+        let message = receive(&mut reader, MESSAGE_BYTES_MAX).await;
         let is_over = message.is_err();
         if sender.send(message).await.is_err() || is_over {
             return;
@@ -186,8 +163,15 @@ async fn listen<R: AsyncRead + Unpin>(
     }
 }
 
-fn note(context: &SessionContext, run: Run, since: MetadataPoint, message: FromNode) {
+async fn take_message(
+    context: &SessionContext,
+    run: Run,
+    since: MetadataPoint,
+    message: FromNode,
+) -> Result<(), WireError> {
     match message {
+        FromNode::Inventory(part) => take_inventory(context, run, part).await?,
+        FromNode::Advanced(stamp) => context.stamps.report(run, stamp),
         FromNode::Applied(point) => context.note_health(run, |health| health.applied = point),
         FromNode::Reports(reports) => note_reports(context, run, &reports),
         FromNode::Promised(answers) => note_promises(context, run, answers),
@@ -228,10 +212,11 @@ fn note(context: &SessionContext, run: Run, since: MetadataPoint, message: FromN
             context.replica_health().record(run, failed.collect());
             context.elector_wakeup.notify_one();
         }
-        FromNode::Register(_) => {
-            tracing::debug!(node = run.node, "ignoring a second registration on one connection");
+        FromNode::Register(_) | FromNode::Check(_) => {
+            return Err(WireError::Unexpected { expected: "a report" });
         }
     }
+    Ok(())
 }
 
 fn note_reports(context: &SessionContext, run: Run, reports: &[GrantReport]) {
@@ -304,7 +289,6 @@ async fn push<W: AsyncWrite + Unpin>(
     since: MetadataPoint,
     mut changes: watch::Receiver<()>,
     mut requests: mpsc::Receiver<FromVoter>,
-    mut lists: Option<SentStreamLists>,
 ) -> Result<(), WireError> {
     // Metadata from before the registration might lack grants that the node rightly holds.
     if context.role.applied().wait_for(|applied| *applied >= since.index).await.is_err() {
@@ -314,8 +298,7 @@ async fn push<W: AsyncWrite + Unpin>(
     let mut leading = context.leading.subscribe();
     let mut grants = SentGrants::default();
     let mut compactions = SentCompactions::default();
-    // Lists and ranges came with the same version.
-    let encode = if lists.is_some() { VoterMessage::with_ranges } else { V9 };
+    let mut lists = SentStreamLists::default();
     loop {
         changes.borrow_and_update();
         let view = context.role.view();
@@ -324,14 +307,12 @@ async fn push<W: AsyncWrite + Unpin>(
         }
         let node = NodeId(run.node);
         let mut messages = compactions.bring_to(&view, node);
-        if let Some(lists) = &mut lists {
-            messages.extend(lists.bring_to(&view, context.unknown_streams.of(node, &view)));
-        }
+        messages.extend(lists.bring_to(&view, context.unknown_streams.of(node, &view)));
         for message in messages {
-            VoterMessage::V10(message).send(&mut writer).await?;
+            send(&mut writer, &message).await?;
         }
         for push in grants.bring_to(&view, run) {
-            encode(FromVoter::Push(push)).send(&mut writer).await?;
+            send(&mut writer, &FromVoter::Push(push)).await?;
             context.counters.pushes.fetch_add(1, Ordering::Relaxed);
         }
         tokio::time::sleep(context.push_pause()).await;
@@ -347,7 +328,7 @@ async fn push<W: AsyncWrite + Unpin>(
                 () = tokio::time::sleep(context.timings.lease) => break true,
                 deposed = leading.wait_for(|leading| !leading) => { drop(deposed); break false }
             };
-            encode(request).send(&mut writer).await?;
+            send(&mut writer, &request).await?;
         };
         if !is_leading {
             let answer = FromVoter::NotLeading(NotLeading::default());

@@ -10,6 +10,7 @@ use palisade_sidecar_metadata::state::{
 };
 use palisade_sidecar_metadata::status::Answer;
 use palisade_sidecar_metadata::stop_flag::raised;
+use palisade_sidecar_metadata::wire::grant_ranges::GrantRanges;
 use palisade_sidecar_metadata::wire::session::{FromVoter, GRANTS_PER_PUSH_MAX};
 use tokio::sync::watch;
 
@@ -97,7 +98,7 @@ async fn act(
 ) {
     for (node, partitions) in &decisions.ask {
         for part in chunk_grants(terms_of(view, partitions)) {
-            context.send_request(node.0, FromVoter::Promise(part));
+            context.send_request(node.0, FromVoter::Promise(GrantRanges::of(&part)));
         }
     }
     for (node, partitions) in &decisions.describe {

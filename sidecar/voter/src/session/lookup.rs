@@ -6,20 +6,18 @@ use std::time::Duration;
 
 use palisade_sidecar_metadata::net::stream::Stream;
 use palisade_sidecar_metadata::state::{GROUPS_SUFFIX, NodeId, View};
-use palisade_sidecar_metadata::wire::frame::{read_frame, send_encoded, within};
+use palisade_sidecar_metadata::wire::WireError;
+use palisade_sidecar_metadata::wire::frame::{receive, send, within};
 use palisade_sidecar_metadata::wire::hello::Hello;
+use palisade_sidecar_metadata::wire::lookup::{Lookup, LookupAnswer};
+use palisade_sidecar_metadata::wire::routes::UnclaimedNames;
 use palisade_sidecar_metadata::wire::session::health::{
-    HealthReport, LookupAnswerV10, LookupV10, REPORT_BYTES_MAX, from_json, to_json,
+    HealthReport, REPORT_BYTES_MAX, from_json, to_json,
 };
-use palisade_sidecar_metadata::wire::session::{
-    Lookup, LookupAnswer, MetadataPoint, PartitionOwner, StreamOwners,
-};
-use palisade_sidecar_metadata::wire::version::{
-    VERSION_10, VERSION_11, VERSION_12, VERSION_13, VERSION_17, VERSION_18, Versioned,
-};
-use palisade_sidecar_metadata::wire::{WireError, decode_as, encode_as};
+use palisade_sidecar_metadata::wire::session::{MetadataPoint, PartitionOwner, StreamOwners};
 
 use super::server::SessionContext;
+use super::{consumers, routes, transactions, users};
 
 /// An idle connection is closed after this time. The node opens another for its next request.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -52,49 +50,40 @@ async fn answer(
     hello: &Hello,
     last_report: &mut Option<Arc<HealthReport>>,
 ) -> Result<(), WireError> {
-    let frame = within(IDLE_TIMEOUT, read_frame(stream, REPORT_BYTES_MAX)).await?;
-    let frame = frame.ok_or(WireError::Closed)?;
+    let request = within(IDLE_TIMEOUT, receive(stream, REPORT_BYTES_MAX)).await?;
     // The node then asks another voter. A stalled voter still takes health reports.
-    let is_report = frame.first() == Some(&VERSION_10);
+    let is_report = matches!(request, Lookup::Health { .. });
     if context.role.halted().is_some() || (context.role.is_outdated() && !is_report) {
         return Err(WireError::Closed);
     }
     if let Some(node) = hello.node {
         context.role.record_node_contact(NodeId(node), hello.incarnation);
     }
-    if frame.first() == Some(&VERSION_11) {
-        return super::routes::serve(context, stream, decode_as(VERSION_11, &frame)?).await;
-    }
-    if frame.first() == Some(&VERSION_12) {
-        let answer = super::consumers::answer(context, decode_as(VERSION_12, &frame)?).await;
-        return send_encoded(stream, &encode_as(VERSION_12, &answer)).await;
-    }
-    if frame.first() == Some(&VERSION_13) {
-        return super::users::feed(context, stream, decode_as(VERSION_13, &frame)?).await;
-    }
-    if frame.first() == Some(&VERSION_17) {
-        let answer = super::transactions::answer(context, decode_as(VERSION_17, &frame)?).await;
-        return send_encoded(stream, &encode_as(VERSION_17, &answer)).await;
-    }
-    if frame.first() == Some(&VERSION_18) {
-        let offer = decode_as(VERSION_18, &frame)?;
-        let answer = super::users::take_offer(context, &hello.name, offer).await;
-        return send_encoded(stream, &encode_as(VERSION_18, &answer)).await;
-    }
-    let answer = match Versioned::<Lookup, LookupV10>::decode(&frame)? {
-        Versioned::V9(Lookup::Stream { name }) => {
-            Versioned::V9(owners_of(&context.role.view(), &name))
-        }
-        Versioned::V9(Lookup::Quorum) => {
-            Versioned::V9(LookupAnswer::Quorum(Box::new(context.role.quorum_status())))
-        }
-        Versioned::V10(LookupV10::Health { wall_ms, report }) => {
+    let answer = match request {
+        Lookup::Stream { name } => owners_of(&context.role.view(), &name),
+        Lookup::Quorum => LookupAnswer::Quorum(Box::new(context.role.quorum_status())),
+        Lookup::Health { wall_ms, report } => {
             let report = Arc::clone(last_report.insert(Arc::new(from_json(&report)?)));
             let answer = context.role.record_health_report(hello, wall_ms, report);
-            Versioned::V10(LookupAnswerV10::Health(to_json(&answer)))
+            LookupAnswer::Health(to_json(&answer))
         }
+        Lookup::WatchRoutes => return routes::feed(context, stream, None).await,
+        Lookup::WatchRoutesAndUnclaimed => {
+            return routes::feed(context, stream, Some(UnclaimedNames::default())).await;
+        }
+        Lookup::SetLabels(change) => {
+            LookupAnswer::Labels(routes::set_labels(context, change).await)
+        }
+        Lookup::WatchUsers { known } => return users::feed(context, stream, known).await,
+        Lookup::OfferUsers(offer) => {
+            LookupAnswer::Offer(users::take_offer(context, &hello.name, offer).await)
+        }
+        Lookup::QueueConfig { stream } => consumers::queue_config(context, stream),
+        Lookup::CreateGroups { of } => consumers::create_groups(context, of).await,
+        Lookup::CreateCoordinators => transactions::create_coordinators(context).await,
+        Lookup::IsDeleted { stream } => transactions::confirm_deletion(context, stream),
     };
-    answer.send(stream).await
+    send(stream, &answer).await
 }
 
 fn owners_of(view: &View, name: &str) -> LookupAnswer {

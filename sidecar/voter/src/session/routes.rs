@@ -9,13 +9,12 @@ use palisade_sidecar_metadata::state::{
     DirectoryCommand, LabelChange, Labelled, Refusal, Stream, View,
 };
 use palisade_sidecar_metadata::status::Answer;
-use palisade_sidecar_metadata::wire::frame::{send_encoded, within};
+use palisade_sidecar_metadata::wire::WireError;
+use palisade_sidecar_metadata::wire::frame::{send, within};
 use palisade_sidecar_metadata::wire::routes::{
-    LabelAnswer, LookupV11, NodeRoute, OutOfSync, PartitionRoute, RouteUpdate, UnclaimedNames,
+    LabelAnswer, NodeRoute, OutOfSync, PartitionRoute, RouteUpdate, RouteUpdates, UnclaimedNames,
 };
 use palisade_sidecar_metadata::wire::session::MetadataPoint;
-use palisade_sidecar_metadata::wire::version::VERSION_11;
-use palisade_sidecar_metadata::wire::{WireError, encode_as};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::server::SessionContext;
@@ -29,26 +28,7 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 const PARTITIONS_PER_UPDATE_MAX: usize = 256;
 const UPDATES_PER_MESSAGE_MAX: usize = 128;
 
-pub(super) async fn serve(
-    context: &SessionContext,
-    stream: &mut net::stream::Stream,
-    request: LookupV11,
-) -> Result<(), WireError> {
-    match request {
-        LookupV11::WatchRoutes => feed(context, stream, None, None).await,
-        LookupV11::WatchRoutesAndReplicas => {
-            feed(context, stream, Some(OutOfSync::default()), None).await
-        }
-        LookupV11::WatchRoutesAndUnclaimed => {
-            feed(context, stream, Some(OutOfSync::default()), Some(UnclaimedNames::default())).await
-        }
-        LookupV11::SetLabels(change) => {
-            send_encoded(stream, &encode_as(VERSION_11, &set_labels(context, change).await)).await
-        }
-    }
-}
-
-async fn set_labels(context: &SessionContext, change: LabelChange) -> LabelAnswer {
+pub(super) async fn set_labels(context: &SessionContext, change: LabelChange) -> LabelAnswer {
     let retry = |reason: String| LabelAnswer::Retry {
         reason,
         leader: context.role.leader_hint().map(|hint| hint.address),
@@ -56,9 +36,6 @@ async fn set_labels(context: &SessionContext, change: LabelChange) -> LabelAnswe
     let Some(term) = context.leases().leading_term() else {
         return retry("no voter that was asked is the leader".to_owned());
     };
-    if !context.role.stores_labels() {
-        return retry("a voter is too old for labels, or has not reported its release".to_owned());
-    }
     let command = DirectoryCommand::SetLabels(change);
     match context.role.propose_directory_in(term, command, context.timings.lease).await {
         Answer::Admitted { .. } => LabelAnswer::Admitted,
@@ -76,25 +53,23 @@ async fn set_labels(context: &SessionContext, change: LabelChange) -> LabelAnswe
 }
 
 /// Sends the whole table and then its changes, until the connection ends.
-async fn feed(
+pub(super) async fn feed(
     context: &SessionContext,
     stream: &mut net::stream::Stream,
-    mut out_of_sync: Option<OutOfSync>,
     mut unclaimed: Option<UnclaimedNames>,
 ) -> Result<(), WireError> {
     let mut applied = context.role.applied();
     let mut sent = Arc::new(View::default());
+    let mut sent_out_of_sync = OutOfSync::default();
     while !context.role.is_outdated() {
         applied.borrow_and_update();
         let view = context.role.view();
         let began = Instant::now();
         let mut updates = updates(&sent, &view);
-        if let Some(sent) = &mut out_of_sync
-            && let now = context.role.health().out_of_sync()
-            && now != *sent
-        {
-            updates.insert(0, RouteUpdate::OutOfSync(now.clone()));
-            *sent = now;
+        let out_of_sync = context.role.health().out_of_sync();
+        if out_of_sync != sent_out_of_sync {
+            updates.insert(0, RouteUpdate::OutOfSync(out_of_sync.clone()));
+            sent_out_of_sync = out_of_sync;
         }
         if let Some(sent) = &mut unclaimed
             && let now = UnclaimedNames::of(&view)
@@ -103,8 +78,10 @@ async fn feed(
             updates.insert(0, RouteUpdate::Unclaimed(now.clone()));
             *sent = now;
         }
-        for updates in updates.chunks(UPDATES_PER_MESSAGE_MAX) {
-            within(SEND_TIMEOUT, send_encoded(stream, &encode_as(VERSION_11, &updates))).await?;
+        let mut updates = updates.into_iter().peekable();
+        while updates.peek().is_some() {
+            let message = RouteUpdates(updates.by_ref().take(UPDATES_PER_MESSAGE_MAX).collect());
+            within(SEND_TIMEOUT, send(stream, &message)).await?;
         }
         sent = view;
         // Leave the voter most of its time during a large fail-over.

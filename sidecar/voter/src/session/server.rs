@@ -362,8 +362,8 @@ impl SessionContext {
     /// Sends a request to a node, if it has a session and its queue is not full.
     pub(super) fn send_request(&self, node: u32, request: FromVoter) {
         let control = lock(&self.control);
-        let told = control.get(&node).map(|control| control.requests.try_send(request));
-        if !matches!(told, Some(Ok(()))) {
+        let told = control.get(&node).map(|control| control.requests.try_send(request).is_ok());
+        if told != Some(true) {
             tracing::debug!(
                 node,
                 "dropped a request: the node has no session or its queue is full"

@@ -42,7 +42,7 @@ pub(super) async fn commit(context: Arc<SessionContext>, mut stopped: watch::Rec
         loop {
             let stamps = context.stamps.take().await;
             let term = context.leases().leading_term();
-            if let Some(term) = term.filter(|_| context.role.tracks_directories()) {
+            if let Some(term) = term {
                 for part in stamps.chunks(STAMPS_MAX) {
                     let command = DirectoryCommand::NoteStamps(part.to_vec());
                     let deadline = context.timings.lease / 4;

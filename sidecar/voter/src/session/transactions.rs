@@ -4,52 +4,49 @@
 use std::convert::Infallible;
 
 use palisade_sidecar_metadata::state::{
-    DirectoryCommand, NodeId, OperationId, SafeguardChange, SafeguardCommand, TRANSACTIONS_LAYOUT,
+    DirectoryCommand, NodeId, OperationId, SafeguardChange, SafeguardCommand,
 };
 use palisade_sidecar_metadata::status::Answer;
-use palisade_sidecar_metadata::wire::transactions::{LookupAnswerV17, LookupV17};
-use palisade_sidecar_metadata::wire::version::VERSION_17;
+use palisade_sidecar_metadata::wire::lookup::LookupAnswer;
 use tokio::time::sleep;
 use uuid::Uuid;
 
 use super::server::SessionContext;
 use crate::controller::Run;
 
-pub(super) async fn answer(context: &SessionContext, request: LookupV17) -> LookupAnswerV17 {
-    let view = context.role.view();
-    match request {
-        LookupV17::IsDeleted { stream } => match view.tombstone(Uuid::from_u128(stream)) {
-            Some(_) => LookupAnswerV17::Yes,
-            None => LookupAnswerV17::Unknown,
-        },
-        LookupV17::CreateCoordinators if view.has_transactions() => LookupAnswerV17::Yes,
-        LookupV17::CreateCoordinators => {
-            let change = SafeguardChange::CreateCoordinators;
-            let command = SafeguardCommand { operation: OperationId::random(), change };
-            match context.role.propose_safeguard(command, context.timings.lease).await {
-                Answer::Admitted { .. } => LookupAnswerV17::Yes,
-                Answer::Refused { reason, .. } => LookupAnswerV17::Refused(reason),
-                _ => LookupAnswerV17::Unknown,
-            }
-        }
+pub(super) fn confirm_deletion(context: &SessionContext, stream: u128) -> LookupAnswer {
+    match context.role.view().tombstone(Uuid::from_u128(stream)) {
+        Some(_) => LookupAnswer::Confirmed,
+        None => LookupAnswer::Unconfirmed,
     }
 }
 
-/// Records the wire version of a session's node, as soon as every voter can read that. During a
-/// rolling upgrade, this may be long after the node has registered.
+pub(super) async fn create_coordinators(context: &SessionContext) -> LookupAnswer {
+    if context.role.view().has_transactions() {
+        return LookupAnswer::Confirmed;
+    }
+    let change = SafeguardChange::CreateCoordinators;
+    let command = SafeguardCommand { operation: OperationId::random(), change };
+    match context.role.propose_safeguard(command, context.timings.lease).await {
+        Answer::Admitted { .. } => LookupAnswer::Confirmed,
+        Answer::Refused { reason, .. } => LookupAnswer::CoordinatorsRefused(reason),
+        _ => LookupAnswer::Unconfirmed,
+    }
+}
+
+/// Records the wire version of a session's node. A voter of release 0.4.0 creates no coordinators
+/// without it.
 pub(super) async fn record_version(context: &SessionContext, run: Run, version: u8) -> Infallible {
     let node = NodeId(run.node);
     loop {
         let view = context.role.view();
         let is_recorded = view.node(node).is_none_or(|node| view.wire_version(node).is_some());
-        if version < VERSION_17 || is_recorded || view.has_transactions() {
+        if is_recorded || view.has_transactions() {
             drop(view);
             return std::future::pending().await;
         }
-        let is_readable =
-            view.layout().max(context.role.layout_read_by_all()) >= TRANSACTIONS_LAYOUT;
         drop(view);
-        if is_readable && let Ok(confirmed) = context.confirm().await {
+        if let Ok(confirmed) = context.confirm().await {
             let note =
                 DirectoryCommand::NoteVersion { node, incarnation: run.incarnation, version };
             // The next turn sees whether it was committed.

@@ -6,10 +6,11 @@ use std::time::Duration;
 use palisade_sidecar_metadata::net::stream::Stream;
 use palisade_sidecar_metadata::state::DirectoryCommand;
 use palisade_sidecar_metadata::status::Answer;
-use palisade_sidecar_metadata::wire::frame::{send_encoded, within};
-use palisade_sidecar_metadata::wire::users::{LookupV13, OfferAnswer, UserOffer, UserTable};
-use palisade_sidecar_metadata::wire::version::VERSION_13;
-use palisade_sidecar_metadata::wire::{WireError, encode_as};
+use palisade_sidecar_metadata::wire::WireError;
+use palisade_sidecar_metadata::wire::frame::{send, within};
+use palisade_sidecar_metadata::wire::users::{
+    OfferAnswer, TableVersion, UserOffer, UserTable, UserUpdate,
+};
 use tokio::time::{Instant, timeout};
 
 use super::server::SessionContext;
@@ -22,7 +23,7 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) async fn feed(
     context: &SessionContext,
     stream: &mut Stream,
-    LookupV13::WatchUsers { mut known }: LookupV13,
+    mut known: TableVersion,
 ) -> Result<(), WireError> {
     let mut applied = context.role.applied();
     let mut sent_at = Instant::now();
@@ -31,8 +32,9 @@ pub(super) async fn feed(
         applied.borrow_and_update();
         let newer = UserTable::newer_than(known, &context.role.view());
         if newer.is_some() || sent_at.elapsed() >= HEARTBEAT_INTERVAL {
-            within(SEND_TIMEOUT, send_encoded(stream, &encode_as(VERSION_13, &newer))).await?;
-            (known, sent_at) = (newer.map_or(known, |table| table.version()), Instant::now());
+            known = newer.as_ref().map_or(known, UserTable::version);
+            within(SEND_TIMEOUT, send(stream, &UserUpdate(newer))).await?;
+            sent_at = Instant::now();
         }
         if let Ok(Err(_stopped)) = timeout(HEARTBEAT_INTERVAL, applied.changed()).await {
             break;

@@ -91,16 +91,7 @@ impl<'a> NewStream<'a> {
         let Cluster { admin, deadline, .. } = self.cluster;
         let request = CreateQueueRequest::new(self.request(), config.clone());
         let labelled = SafeguardRequest::create_queue(&request, vec![label_of(mark)]);
-        match admin.safeguard(&labelled, *deadline).await {
-            // Voters of release 0.3.0 need two steps.
-            Ok(AdminAnswer::Refused { reason, .. })
-                if ["not_found", "voters_too_old"].contains(&&*reason) =>
-            {
-                let stream_id = self.admitted(admin.create_queue(&request, *deadline).await)?;
-                self.set_mark(mark).await.map(|()| stream_id)
-            }
-            answer => self.admitted(answer),
-        }
+        self.admitted(admin.safeguard(&labelled, *deadline).await)
     }
 
     /// Retention and compaction begin only now, when the logs are whole.

@@ -80,7 +80,7 @@ pub(crate) async fn alter(
         config.check()?;
     }
     request.dry_run = dry_run;
-    configure(cluster, name, &request).await?;
+    configure(cluster, &request).await?;
     if dry_run {
         return Ok(());
     }

@@ -38,29 +38,20 @@ pub(crate) async fn propose(
     submit(cluster, || cluster.admin.change(&request, DEADLINE)).await
 }
 
-/// Creates or alters the topic `name` together with its labels.
+/// Creates or alters a topic together with its labels.
 pub(crate) async fn configure(
     cluster: &Cluster,
-    name: &str,
     request: &ConfigureRequest,
 ) -> Result<(), Failure> {
-    match submit(cluster, || cluster.admin.configure(request, DEADLINE)).await {
-        Err(failure) if failure.code == ErrorCode::UNSUPPORTED_VERSION => {
-            configure_in_two_steps(cluster, name, request).await
-        }
-        done => done,
-    }
+    submit(cluster, || cluster.admin.configure(request, DEADLINE)).await
 }
 
-/// Configures each named topic, with few requests to the voters. None is sent after `deadline`.
+/// Configures each topic, with few requests to the voters. None is sent after `deadline`.
 pub(crate) async fn configure_all(
     cluster: &Cluster,
-    topics: Vec<(&str, ConfigureRequest)>,
+    requests: &[ConfigureRequest],
     deadline: Option<Duration>,
 ) -> Vec<Result<(), Failure>> {
-    let (names, requests): (Vec<_>, Vec<_>) = topics.into_iter().unzip();
-    let names = &names;
-    let requests = &requests;
     let mut results = Vec::new();
     let check_deadline = || {
         if deadline.is_some_and(|deadline| cluster.now() > deadline) {
@@ -82,46 +73,16 @@ pub(crate) async fn configure_all(
             }
         };
         let settled = in_parallel(&answers, CHANGES_AT_ONCE, |(at, answer)| async move {
-            match outcome(answer) {
-                // A single request waits for a leader, and works with old voters.
-                Err(failure)
-                    if is_transient(answer) || failure.code == ErrorCode::UNSUPPORTED_VERSION =>
-                {
-                    check_deadline()?;
-                    configure(cluster, names[*at], &requests[*at]).await
-                }
-                done => done,
+            if !is_transient(answer) {
+                return outcome(answer);
             }
+            // A single request waits for a leader.
+            check_deadline()?;
+            configure(cluster, &requests[*at]).await
         });
         results.extend(settled.await);
     }
     results
-}
-
-/// Keeps topics manageable during a rolling upgrade, while a voter lacks the atomic change.
-async fn configure_in_two_steps(
-    cluster: &Cluster,
-    name: &str,
-    request: &ConfigureRequest,
-) -> Result<(), Failure> {
-    if let Some(ack_quorum) = request.ack_quorum
-        && (request.min_replicas.is_some()
-            || ack_quorum != stream_entry(cluster, name).await?.entry.ack_quorum)
-    {
-        let rule = "min.insync.replicas can be changed once every voter is upgraded and running";
-        return Err(ErrorCode::INVALID_CONFIG.because(rule));
-    }
-    if request.compaction.is_some() {
-        let rule = "topics can be compacted once every voter is upgraded and running";
-        return Err(ErrorCode::INVALID_CONFIG.because(rule));
-    }
-    propose(cluster, request.change.clone(), request.dry_run).await?;
-    if request.dry_run || request.labels.is_empty() {
-        return Ok(());
-    }
-    let labels: Vec<_> =
-        request.labels.iter().map(|(key, it)| (key.as_str(), it.as_deref())).collect();
-    cluster.node.set_stream_labels(name, &labels, DEADLINE).await.map_err(unavailable)
 }
 
 async fn stream_entry(cluster: &Cluster, name: &str) -> Result<StreamHealth, Failure> {
@@ -188,8 +149,7 @@ fn code_of(reason: &str) -> ErrorCode {
         "no_majority" | "no_leader" | "busy" | "stopping" | "change_under_way" => {
             ErrorCode::REQUEST_TIMED_OUT
         }
-        // An old voter does not know the route.
-        "voters_too_old" | "not_found" => ErrorCode::UNSUPPORTED_VERSION,
+        "voters_too_old" => ErrorCode::UNSUPPORTED_VERSION,
         "stream_exists" => ErrorCode::TOPIC_ALREADY_EXISTS,
         "stream_not_found" => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
         "bad_name" => ErrorCode::INVALID_TOPIC_EXCEPTION,

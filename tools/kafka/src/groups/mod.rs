@@ -142,7 +142,7 @@ impl Groups {
         let target = defaults.replicas_target.map(|target| target.to_string());
         request.labels.insert(REPLICAS_TARGET_LABEL.to_owned(), target);
         request.labels.insert(AUTOMATIC_POLICY_LABEL.to_owned(), Some(String::new()));
-        match configure(&self.cluster, COORDINATOR_STREAM, &request).await {
+        match configure(&self.cluster, &request).await {
             Err(failure) if failure.code != ErrorCode::TOPIC_ALREADY_EXISTS => return Err(failure),
             _ => {
                 topics::wait_for_leaders(

@@ -42,8 +42,7 @@ pub(super) struct Scans {
     pub(super) shared: Option<ReadGroup>,
     pub(super) is_followed: bool,
     pub(super) positions: Positions,
-    /// How long to wait for records that exist, but that a transaction holds back or a new owner of
-    /// an earlier release denies.
+    /// How long to wait for records that exist, but that a transaction holds back.
     pub(super) timeout_after: Duration,
     pub(super) backlog: Arc<Backlog>,
     pub(super) events: UnboundedSender<Event>,

@@ -10,7 +10,9 @@ use crate::state::{
     REPLICAS_TARGET_LABEL, Refusal, StreamKind, StreamRole, StreamSettings, TRANSACTION_PARTITIONS,
     TRANSACTIONS_STREAM, View,
 };
-use crate::wire::version::VERSION_17;
+
+/// The first wire version whose nodes can follow a log with transactions.
+const TRANSACTIONS_VERSION: u8 = 17;
 
 impl View {
     /// Puts the layout in force, with all earlier ones.
@@ -35,7 +37,7 @@ impl View {
         }
         // A node that waits to be admitted is refused later, if it is too old.
         let is_member = |node: &&Node| !matches!(node.duty, Duty::Retired | Duty::Waiting);
-        let is_old = |node: &&Node| self.wire_version(node) < Some(VERSION_17);
+        let is_old = |node: &&Node| self.wire_version(node) < Some(TRANSACTIONS_VERSION);
         if let Some(old) = self.nodes().filter(is_member).find(is_old) {
             return Err(Refusal::NodeTooOld { name: old.name.clone() });
         }

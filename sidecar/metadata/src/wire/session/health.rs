@@ -1,6 +1,6 @@
 //! A node's health report on a lookup connection, and the voter's response with the cluster's time.
 //!
-//! Reports and responses are JSON inside a version 10 frame. A reader ignores unknown keys and uses
+//! Reports and responses are JSON inside their frames. A reader ignores unknown keys and uses
 //! defaults for missing ones, so a new field needs no new wire version.
 
 #![expect(missing_docs, reason = "internal to the sidecar")]
@@ -35,25 +35,6 @@ pub const ORDERED_DELETIONS_MAX: usize = 64;
 /// Wall clocks that are at most this far apart agree.
 pub const CLOCKS_AGREE_WITHIN: Duration = Duration::from_secs(2);
 
-/// The lookup requests that version 10 adds.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum LookupV10 {
-    /// Reports the node's health, and asks for the cluster's time.
-    Health {
-        /// The node's wall clock when it sent this, in milliseconds since the Unix epoch.
-        wall_ms: u64,
-        /// A [`HealthReport`] as JSON.
-        report: String,
-    },
-}
-
-/// The lookup responses that version 10 adds.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum LookupAnswerV10 {
-    /// A [`HealthAnswer`] as JSON.
-    Health(String),
-}
-
 /// A node's health. Its lists are bounded, so its size does not grow with the partitions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -78,7 +59,7 @@ pub struct HealthReport {
     pub probes: BTreeMap<u32, bool>,
     /// Whether the data port has opened so recently that failed probes of it may be older.
     pub is_starting: bool,
-    /// `None` until the disk has been measured, and from older releases.
+    /// `None` until the disk has been measured.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk_usage: Option<DiskUsage>,
     /// The neighbours that say that their probes of this node fail. Their own reports may be too
@@ -233,7 +214,8 @@ pub fn from_json<T: DeserializeOwned>(json: &str) -> Result<T, WireError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::version::Versioned;
+    use crate::wire::encode;
+    use crate::wire::lookup::LookupAnswer;
 
     const REPORT: &str = concat!(
         r#"{"applied":{"lineage":1,"index":2},"data_address":"a:1","admin_address":"a:2","#,
@@ -257,21 +239,11 @@ mod tests {
     );
 
     #[test]
-    fn frames_keep_their_bytes() {
-        let question = LookupV10::Health { wall_ms: 300, report: "{}".to_owned() };
-        let answer = HealthAnswer { time_ms: Some(7), deleted: Vec::new() };
-        let answer = LookupAnswerV10::Health(to_json(&answer));
-
-        assert_eq!(Versioned::<(), _>::V10(question).encode(), b"\x0a\x00\xac\x02\x02{}");
-        assert_eq!(Versioned::<(), _>::V10(answer).encode(), b"\x0a\x00\x0d{\"time_ms\":7}");
-    }
-
-    #[test]
     fn largest_answer_fits_in_what_a_node_reads() {
         let deleted = vec![Uuid::nil(); ORDERED_DELETIONS_MAX];
         let answer = to_json(&HealthAnswer { time_ms: Some(u64::MAX), deleted });
 
-        let frame = Versioned::<(), _>::V10(LookupAnswerV10::Health(answer)).encode();
+        let frame = encode(&LookupAnswer::Health(answer));
 
         assert!(frame.len() <= crate::wire::frame::HELLO_BYTES_MAX);
     }

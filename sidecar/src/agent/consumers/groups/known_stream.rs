@@ -135,7 +135,7 @@ impl KnownStream {
             let offset = offsets[&partition];
             match end {
                 Ok(marks) if offset <= marks.committed => {}
-                // An owner of an earlier release reports its end before its epoch has started.
+                // The records exist, and may be committed in a moment.
                 Ok(marks) if offset <= marks.log_end => {
                     return Err(DataError::Busy { retry_after_ms: 20 });
                 }
@@ -183,7 +183,7 @@ impl KnownStream {
         let age = |it: &LogBounds| (it.epoch(), it.watermarks.committed);
         logs.silent.remove(&partition);
         let known = logs.bounds.get(&partition);
-        // Answers can overtake each other. An owner of an earlier release reports no epochs.
+        // Answers can overtake each other, but one without epochs has no age to compare.
         if log.epochs.is_empty() || known.is_none_or(|known| age(known) <= age(&log)) {
             logs.epochs_seen += u64::from(known.is_none_or(|known| known.epoch() != log.epoch()));
             logs.bounds.insert(partition, Arc::new(log));

@@ -9,9 +9,8 @@ use openraft::ServerState;
 use openraft::error::{InitializeError, RaftError};
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::state::{
-    ADMISSION, AnyProposal, CANARY_INTERVAL, Command, DEFAULTS_LAYOUT, DirectoryCommand, MANUAL,
-    OperationId, Proposal, REPLICATION_LAYOUT, SAFEGUARDS_LAYOUT, SafeguardChange,
-    SafeguardCommand, StorageId,
+    ADMISSION, AnyProposal, CANARY_INTERVAL, Command, DEFAULTS_LAYOUT, MANUAL, OperationId,
+    Proposal, SAFEGUARDS_LAYOUT, SafeguardChange, SafeguardCommand, StorageId,
 };
 use palisade_sidecar_metadata::status::Answer;
 use tokio::time::{Instant, sleep};
@@ -31,12 +30,9 @@ fn layout_upgrade(voter: &VoterContext) -> Option<AnyProposal> {
             let operation = OperationId(uuid::Uuid::nil());
             Some(SafeguardCommand { operation, change: SafeguardChange::BeginDefaults }.into())
         }
-        SAFEGUARDS_LAYOUT.. if in_force < SAFEGUARDS_LAYOUT => {
+        _ if in_force < SAFEGUARDS_LAYOUT => {
             let operation = OperationId(uuid::Uuid::nil());
             Some(SafeguardCommand { operation, change: SafeguardChange::Begin }.into())
-        }
-        REPLICATION_LAYOUT.. if in_force < REPLICATION_LAYOUT => {
-            Some(AnyProposal::Directory(DirectoryCommand::Reconcile(Vec::new())))
         }
         _ => None,
     }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use futures_util::future::join_all;
-use palisade_sidecar_metadata::state::{NodeId, REPLICATION_LAYOUT};
+use palisade_sidecar_metadata::state::NodeId;
 use palisade_sidecar_metadata::wire::probe::PADDING_BYTES;
 use tokio::time::sleep;
 
@@ -33,11 +33,8 @@ pub(crate) async fn run(role: &MetadataRole, renewing: impl Fn() -> BTreeSet<Nod
         sleep(timings.unresponsive() / 6).await;
         let members = voter.members();
         let may_lead = voter.leading_term().is_some() && !voter.drill.is_active();
-        let followers = members.voters().into_iter().filter(|member| {
-            may_lead
-                && member.id != voter.node.id()
-                && voter.peers.layout_of(member.id) >= REPLICATION_LAYOUT
-        });
+        let followers = members.voters().into_iter();
+        let followers = followers.filter(|member| may_lead && member.id != voter.node.id());
         let probed = join_all(followers.map(|member| probe(voter, member))).await;
         let mut probed: Vec<_> = probed.into_iter().flatten().collect();
         // With a single follower, the fault may lie with either voter.

@@ -226,7 +226,7 @@ impl VoterContext {
             return Err(Refusal::VoterNotWaiting { name: name.to_owned() });
         }
         let found = self.node.view().layout().max(self.layout_read_by_all());
-        let supported = greeted.layout();
+        let supported = greeted.introduction.layout;
         if supported < found {
             return Err(Refusal::NewerVersion { found, supported });
         }
@@ -251,7 +251,7 @@ impl VoterContext {
         let told = &greeted.greeting;
         member.id == told.id
             && check_identity(&self.node.view(), member.id, &member.name, told).is_ok()
-            && running.is_none_or(|run| Some(run) == greeted.run())
+            && running.is_none_or(|run| run == greeted.run())
     }
 
     /// Returns the updated membership entry of a member that advertises a new address and has been

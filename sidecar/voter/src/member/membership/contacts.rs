@@ -31,8 +31,7 @@ pub(crate) struct Contact {
     pub(crate) clock_ahead_ms: Option<i64>,
     /// The id of the process that answers, while the connection to it is open.
     pub(crate) run: Option<Uuid>,
-    /// The part of its latest answer that concerns this voter. It is empty from a voter of protocol
-    /// version 6.
+    /// The part of its latest answer that concerns this voter.
     pub(crate) account: PingDetails,
     /// An index at which its metadata differs from this voter's.
     pub(crate) differs_at: Option<u64>,
@@ -99,7 +98,7 @@ pub(crate) struct Pong {
     pub(crate) report: PeerReport,
     pub(crate) account: PingDetails,
     pub(crate) greeting: Greeting,
-    pub(crate) run: Option<Uuid>,
+    pub(crate) run: Uuid,
     pub(crate) round_trip: Duration,
     pub(crate) clock_ahead_ms: i64,
     pub(crate) lost_index: Option<u64>,
@@ -160,7 +159,7 @@ impl Contacts {
             contact.report = pong.report;
             contact.greeting = Some(pong.greeting);
             contact.clock_ahead_ms = Some(pong.clock_ahead_ms);
-            contact.run = pong.run;
+            contact.run = Some(pong.run);
             contact.account = pong.account;
             contact.lost_index = pong.lost_index;
             contact.round_trips.push_front(pong.round_trip);

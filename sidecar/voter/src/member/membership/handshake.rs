@@ -4,22 +4,18 @@
 use std::sync::Arc;
 
 use crate::member::context::VoterContext;
-use crate::raft::{
-    Greeting, Hello, HelloAnswer, HelloRefusal, Introduction, check_identity, id_of_storage,
-};
+use crate::raft::{Greeting, Hello, HelloRefusal, Introduction, check_identity, id_of_storage};
 
 /// The voter at the other end of an incoming connection.
 #[derive(Debug)]
 pub(crate) struct Caller {
     pub(crate) hello: Hello,
-    /// `None` from a voter of protocol version 6.
-    pub(crate) introduction: Option<Introduction>,
+    pub(crate) introduction: Introduction,
 }
 
 impl Caller {
-    /// Decides the answer to the hello. Returns `None` if the caller could not decode the refusal,
-    /// in which case the connection is only closed.
-    pub(crate) async fn greet(&self, voter: &Arc<VoterContext>) -> Option<HelloAnswer> {
+    /// Decides the answer to the hello.
+    pub(crate) async fn greet(&self, voter: &Arc<VoterContext>) -> Result<Greeting, HelloRefusal> {
         let hello = &self.hello;
         if let Some(lineage) = newer_lineage(voter, &hello.greeting) {
             voter.directory.supersede(lineage).await;
@@ -29,23 +25,22 @@ impl Caller {
             Err(refusal) if !may_be_new_member(voter, &hello.greeting, &refusal) => refusal,
             _ if self.is_duplicate(voter) => HelloRefusal::Duplicate { name: hello.from.clone() },
             _ => match voter.directory.halt_refusal() {
-                Some(refusal) => self.introduction.as_ref().map(|_| refusal)?,
-                None => return Some(HelloAnswer::Welcome(voter.peers.greeting())),
+                Some(refusal) => refusal,
+                None => return Ok(voter.peers.greeting()),
             },
         };
-        Some(HelloAnswer::Refused(refusal))
+        Err(refusal)
     }
 
     /// Returns whether another process answers this voter's pings as the same member. The two would
     /// share one vote.
     pub(crate) fn is_duplicate(&self, voter: &VoterContext) -> bool {
-        let Some(introduction) = &self.introduction else { return false };
         voter.contacts.get(&self.hello.from).is_some_and(|contact| {
             contact.answers(voter.config.timings.voter_silent)
                 && contact
                     .greeting
                     .is_some_and(|known| known.storage == self.hello.greeting.storage)
-                && contact.run.is_some_and(|run| run != introduction.run)
+                && contact.run.is_some_and(|run| run != self.introduction.run)
         })
     }
 }

@@ -76,7 +76,7 @@ mod tests {
                 lineage: 0,
                 membership: Default::default(),
             },
-            run: None,
+            run: uuid::Uuid::nil(),
             round_trip: Duration::ZERO,
             clock_ahead_ms: 0,
             lost_index: None,

@@ -79,10 +79,9 @@ async fn ping_member(voter: Arc<VoterContext>, member: Member) {
             Ok(connection) => {
                 last_error.clear();
                 // An earlier comparison of the metadata may not hold for a restarted process.
-                if connection.run().is_none() || connection.run() != run {
+                if run.replace(connection.run()) != Some(connection.run()) {
                     voter.contacts.note_difference(&member.name, None);
                 }
-                run = connection.run();
                 let has_answered = tokio::select! {
                     has_answered = ping_until_lost(&voter, &member, connection) => has_answered,
                     never = check_handshakes(&voter, &member) => match never {},
@@ -157,7 +156,6 @@ async fn ping_until_lost(
         has_answered = true;
         let round_trip = asked.elapsed();
         let clock_ahead_ms = host_info::clock_ahead_ms(report.facts.clock_ms, round_trip);
-        let account = account.unwrap_or_default();
         // Compare before the member counts as live. A diverged voter must not complete a majority
         // even briefly.
         voter.note_comparison(name, &account.history);

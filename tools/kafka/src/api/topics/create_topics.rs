@@ -85,9 +85,9 @@ impl Handler for CreateTopicsRequest {
         let requests = each(plans.iter().flatten(), |plan| {
             let mut request = plan.config.creation(plan.name, plan.partitions);
             request.dry_run = self.validate_only;
-            (plan.name, request)
+            request
         });
-        let results = configure_all(cluster, requests, deadline).await;
+        let results = configure_all(cluster, &requests, deadline).await;
         for (plan, result) in plans.iter_mut().filter(|plan| plan.is_ok()).zip(results) {
             if let Err(failure) = result {
                 *plan = Err(failure);
