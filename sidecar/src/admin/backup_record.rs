@@ -6,10 +6,10 @@ use axum::extract::Request;
 use palisade_engine::io::clock::Clock;
 use palisade_sidecar_metadata::host::clock::HostClock;
 use palisade_sidecar_metadata::security::{Action, Permissions};
-use palisade_sidecar_metadata::state::{KAFKA_GROUPS_STREAM, SafeguardChange};
+use palisade_sidecar_metadata::state::KAFKA_GROUPS_STREAM;
 
 use super::catalog::{CATALOG_PATH, Catalog};
-use super::changes::safeguard_request::{SAFEGUARDS_PATH, SafeguardRequest};
+use super::changes::safeguard_request::{SAFEGUARDS_PATH, SafeguardRequest, ToolChange};
 use super::server::{BODY_BYTES_MAX, Source};
 
 /// How far the backup's clock may be ahead. A later time would silence the alert on old backups.
@@ -29,7 +29,7 @@ pub(super) async fn is_allowed(
         return false;
     };
     *request.body_mut() = Body::from(body.clone());
-    let Ok(SafeguardRequest { change: SafeguardChange::RecordBackup { began_ms }, .. }) =
+    let Ok(SafeguardRequest { change: ToolChange::RecordBackup { began_ms }, .. }) =
         serde_json::from_slice(&body)
     else {
         return false;

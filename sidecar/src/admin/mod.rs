@@ -30,7 +30,7 @@ pub use changes::configure_request::ConfigureRequest;
 pub use changes::queue_request::CreateQueueRequest;
 pub use changes::request::{AdminChange, ChangeRequest};
 #[doc(hidden)]
-pub use changes::safeguard_request::SafeguardRequest;
+pub use changes::safeguard_request::{SafeguardRequest, ToolChange};
 pub use client::AdminClient;
 pub use error::AdminError;
 pub use logs::{LogCompaction, LogEntry, TRIMS_MAX};
@@ -44,7 +44,7 @@ pub use metrics::{MetricKind, seconds};
 pub use metrics::{MetricsText, ProgramMetrics};
 #[doc(hidden)]
 pub use palisade_sidecar_metadata::state::{
-    Adoption, PAUSED_RETENTION_LABEL, PausedRetention, RESTORING_LABEL, SafeguardChange,
+    Adoption, PAUSED_RETENTION_LABEL, PausedRetention, RESTORING_LABEL,
 };
 #[doc(inline)]
 pub use palisade_sidecar_voter::what_if::{Fate, Outlook, StreamOutlook};

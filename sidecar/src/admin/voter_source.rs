@@ -9,8 +9,7 @@ use palisade_sidecar_metadata::host::clock::HostClock;
 use palisade_sidecar_metadata::net::ports::Ports;
 use palisade_sidecar_metadata::security::Access;
 use palisade_sidecar_metadata::state::{
-    Command, DEFAULTS_LAYOUT, Done, NodeId, OperationId, Outcome, Refusal, SafeguardChange,
-    SafeguardCommand, Setting, StreamKind, UserCommand, View,
+    Command, Done, NEWEST_LAYOUT, NodeId, OperationId, Outcome, Refusal, Setting, StreamKind, View,
 };
 use palisade_sidecar_metadata::status::{Answer, Consumers, VoterRequest};
 use palisade_sidecar_voter::member::MetadataRole;
@@ -21,7 +20,7 @@ use super::changes::configure_request::ConfigureRequest;
 use super::changes::default_retention::Exemption;
 use super::changes::queue_request::CreateQueueRequest;
 use super::changes::request::{AdminChange, ChangeRequest};
-use super::changes::safeguard_request::SafeguardRequest;
+use super::changes::safeguard_request::{SafeguardRequest, ToolChange};
 use super::messages::{AdminAnswer, CreateStreamRequest, NodeEntry, StatusReport, stream_of};
 use super::metrics::MetricsText;
 use super::source::{AdminSource, BoxFuture, Readiness, Ready};
@@ -109,17 +108,20 @@ impl AdminSource for VoterAdmin {
         deadline: Duration,
     ) -> BoxFuture<'_, AdminAnswer> {
         let exemption = match &request.change {
-            SafeguardChange::CreateQueue { config, .. } => {
+            ToolChange::CreateQueue { config, .. } => {
                 config.dead_letter.clone().map(Exemption::of_dead_letters)
             }
             _ => None,
         };
-        let change = submit_safeguard(&self.role, request, deadline);
+        let SafeguardRequest { change, dry_run, operation_id } = request;
+        let change = submit_command(&self.role, change.into(), operation_id, dry_run, deadline);
         Box::pin(exempt_after(&self.role, change, exemption, deadline))
     }
 
     fn change_user(&self, request: UserRequest, deadline: Duration) -> BoxFuture<'_, AdminAnswer> {
-        Box::pin(submit_user(&self.role, request, deadline))
+        let UserRequest { change, dry_run, operation_id, .. } = request;
+        let command = Command::ChangeUser(change);
+        Box::pin(submit_command(&self.role, command, operation_id, dry_run, deadline))
     }
 
     fn access(&self) -> Access {
@@ -229,15 +231,13 @@ async fn submit_change(
     }
     if let AdminChange::SetConfig { key, .. } = &request.change
         && Setting::is_stream_default(key)
-        && role.view().layout().max(role.layout_read_by_all()) < DEFAULTS_LAYOUT
+        && role.view().layout().max(role.layout_read_by_all()) < NEWEST_LAYOUT
     {
         return refuse(role, &Refusal::VotersTooOld, 0);
     }
     match translate(role, &request.change, operation, until).await {
         ControlFlow::Break(answer) => answer,
-        ControlFlow::Continue(command) if is_dry_run => {
-            dry_run(role, operation, |view| view.dry_run(&command))
-        }
+        ControlFlow::Continue(command) if is_dry_run => dry_run(role, operation, &command),
         ControlFlow::Continue(command) => {
             let drained = match &command {
                 Command::SetDuty { node, .. } => Some(*node),
@@ -373,13 +373,11 @@ async fn submit_configuration(
         ControlFlow::Break(answer) => return answer,
     };
     let is_dry_run = request.dry_run;
-    match request.configuration(operation, command) {
+    match request.configuration(command) {
         Err(reason) => refuse(role, &reason, 0),
-        Ok(change) if is_dry_run => {
-            dry_run(role, operation, |view| view.dry_run_configuration(&change))
-        }
+        Ok(change) if is_dry_run => dry_run(role, operation, &change),
         Ok(change) => {
-            let answer = role.propose_configuration(change, time_left(until)).await;
+            let answer = role.propose_as(operation, change, time_left(until)).await;
             if let Answer::Admitted { index, .. } = answer {
                 // The caller may read the settings back from this voter at once.
                 is_applied(role, index, time_left(until)).await;
@@ -429,53 +427,32 @@ async fn submit_queue(
     }
     match request.creation(&view) {
         Err(reason) => refuse(role, &reason, 0),
-        Ok(change) if is_dry_run => {
-            dry_run(role, operation, |view| view.dry_run_safeguard(&change))
-        }
-        Ok(change) => role
-            .propose_safeguard(SafeguardCommand { operation, change }, time_left(until))
-            .await
-            .into(),
+        Ok(change) if is_dry_run => dry_run(role, operation, &change),
+        Ok(change) => role.propose_as(operation, change, time_left(until)).await.into(),
     }
 }
 
-async fn submit_safeguard(
+/// Submits a command that needs no translation.
+async fn submit_command(
     role: &MetadataRole,
-    request: SafeguardRequest,
+    command: Command,
+    operation: Option<OperationId>,
+    is_dry_run: bool,
     deadline: Duration,
 ) -> AdminAnswer {
     let until = Instant::now() + deadline;
-    let operation = request.operation_id.unwrap_or_else(OperationId::random);
+    let operation = operation.unwrap_or_else(OperationId::random);
     if let Some(answer) = check_member(role, operation, until).await {
         return answer;
     }
-    if request.dry_run {
-        return dry_run(role, operation, |view| view.dry_run_safeguard(&request.change));
+    if is_dry_run {
+        return dry_run(role, operation, &command);
     }
-    let command = SafeguardCommand { operation, change: request.change };
-    role.propose_safeguard(command, time_left(until)).await.into()
-}
-
-async fn submit_user(role: &MetadataRole, request: UserRequest, deadline: Duration) -> AdminAnswer {
-    let until = Instant::now() + deadline;
-    let operation = request.operation_id.unwrap_or_else(OperationId::random);
-    if let Some(answer) = check_member(role, operation, until).await {
-        return answer;
-    }
-    if request.dry_run {
-        return dry_run(role, operation, |view| view.dry_run_user_change(&request.change));
-    }
-    role.propose_user(UserCommand { operation, change: request.change }, time_left(until))
-        .await
-        .into()
+    role.propose_as(operation, command, time_left(until)).await.into()
 }
 
 /// Returns the answer that a change would get. Without a majority, every change is refused.
-fn dry_run(
-    role: &MetadataRole,
-    operation: OperationId,
-    outcome: impl FnOnce(&View) -> Outcome,
-) -> AdminAnswer {
+fn dry_run(role: &MetadataRole, operation: OperationId, command: &Command) -> AdminAnswer {
     let majority = role.quorum_status().majority;
     let view = role.view();
     if !majority.held {
@@ -483,7 +460,7 @@ fn dry_run(
             if majority.live < majority.needed { Refusal::NoMajority } else { Refusal::NoLeader };
         return AdminAnswer::refused(&reason, &majority, RETRY_AFTER_MS);
     }
-    match outcome(&view) {
+    match view.dry_run(command) {
         Outcome::Done(done) => admitted(view.index, operation, &done, true),
         Outcome::Refused(reason) => AdminAnswer::refused(&reason, &majority, 0),
     }

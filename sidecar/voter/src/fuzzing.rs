@@ -4,9 +4,9 @@ use std::path::Path;
 
 use futures_util::FutureExt as _;
 use openraft::{Entry, EntryPayload};
-use palisade_sidecar_metadata::state::View;
+use palisade_sidecar_metadata::state::{View, decode};
 
-use crate::raft::{self, TypeConfig, stored};
+use crate::raft::{self, TypeConfig};
 
 /// Decodes the payload of a frame as each message between voters.
 pub fn voter_frame(payload: &[u8]) {
@@ -22,10 +22,10 @@ pub fn voter_frame(payload: &[u8]) {
 /// Decodes a log entry, and applies it to `view`. The result must survive a snapshot.
 pub fn log_entry(view: &View, bytes: &[u8]) {
     if let Ok(Entry { payload: EntryPayload::Normal(change), .. }) =
-        stored::decode::<Entry<TypeConfig>>(bytes)
+        decode::<Entry<TypeConfig>>(bytes)
     {
         let mut view = view.clone();
-        view.apply_any(view.index + 1, &change.proposals);
+        view.apply(view.index + 1, &change.proposals);
         let encoded = view.encode();
         assert!(View::decode(&encoded).expect("an encoded view decodes").encode() == encoded);
     }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, ensure};
-use palisade_sidecar::admin::{Adoption, SafeguardChange, SafeguardRequest};
+use palisade_sidecar::admin::{Adoption, SafeguardRequest, ToolChange};
 use palisade_sidecar_metadata::state::NodeId;
 use palisade_testkit::Cluster;
 use palisade_workload::target::{ADMIN_DEADLINE, until};
@@ -17,7 +17,7 @@ pub(crate) async fn adopt_all(cluster: &Cluster) -> anyhow::Result<()> {
     until(async || {
         for adoption in unknown_streams(cluster).await? {
             let name = adoption.name.clone();
-            let request = SafeguardRequest::new(SafeguardChange::Adopt(adoption));
+            let request = SafeguardRequest::new(ToolChange::Adopt(adoption));
             let answer = cluster.admin().safeguard(&request, ADMIN_DEADLINE).await?;
             admitted(answer).with_context(|| format!("{name} cannot be adopted"))?;
             cluster.note(format!("{name} is adopted"));

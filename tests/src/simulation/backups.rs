@@ -6,7 +6,7 @@
 
 use palisade_engine_io::simulated::SimulatedRuntime;
 use palisade_sidecar::types::Refusal;
-use palisade_sidecar_metadata::state::DirectoryCommand;
+use palisade_sidecar_metadata::state::Command;
 
 use super::directory::Directory;
 use super::faults::{is_spare, kill};
@@ -62,8 +62,11 @@ impl Backups {
 fn admits_clone(cluster: &Cluster, node: &Node, clone: &Directory) -> bool {
     let metadata = cluster.metadata();
     let apply = |directory: &Directory| {
-        metadata
-            .dry_run(&DirectoryCommand::Register(node.registration(), directory.history.clone()))
+        metadata.dry_run(&Command::StartNode {
+            node: node.registration(),
+            history: directory.history.clone(),
+            host: None,
+        })
     };
     let as_it_is = apply(clone);
     assert!(matches!(as_it_is, Err(Refusal::DirectoryBehind { .. })), "a clone: {as_it_is:?}");

@@ -13,7 +13,7 @@ use palisade_engine_io::simulated::{SimulatedClock, SimulatedClockKind, Simulate
 use palisade_sidecar::types::{OperationId, Refusal};
 use palisade_sidecar_metadata::state;
 use palisade_sidecar_metadata::state::{
-    Command, DirectoryCommand, Done, GrantView, NodeId, Outcome, Proposal, Stamp, View,
+    Command, Done, GrantView, NodeId, Outcome, Proposal, Stamp, View,
 };
 use palisade_sidecar_voter::controller::{
     Decisions, Elector, ElectorRules, EpochEvent, LeaseRules, LeaseTable, NotRenewed, Promise,
@@ -149,30 +149,22 @@ impl Metadata {
         result_of(outcomes.into_iter().next().expect("one proposal has one outcome"))
     }
 
-    fn propose_directory(&mut self, command: &DirectoryCommand) -> Result<Done, Refusal> {
-        if !self.has_majority {
-            return Err(Refusal::NoMajority);
-        }
-        let view = &mut self.leader_mut().view;
-        result_of(view.apply_directory(view.index + 1, command))
-    }
-
     /// Evaluates a command without committing it, as any voter can, even without a majority.
-    pub(super) fn dry_run(&self, command: &DirectoryCommand) -> Result<Done, Refusal> {
-        result_of(self.view().clone().apply_directory(self.view().index + 1, command))
+    pub(super) fn dry_run(&self, command: &Command) -> Result<Done, Refusal> {
+        result_of(self.view().dry_run(command))
     }
 
     /// Commits the stamp of a node that has a session. Returns whether it was committed.
     pub(super) fn note_stamp(&mut self, by: NodeRun, stamp: Stamp) -> bool {
         let node = NodeId(by.node);
         let incarnation = u64::from(by.incarnation);
-        let command = DirectoryCommand::NoteStamps(vec![(node, incarnation, stamp)]);
-        self.sessions.get(&node) == Some(&incarnation) && self.propose_directory(&command).is_ok()
+        let command = Command::NoteStamps(vec![(node, incarnation, stamp)]);
+        self.sessions.get(&node) == Some(&incarnation) && self.propose(command).is_ok()
     }
 
     /// Registers a node incarnation and opens its session.
-    pub(super) fn register(&mut self, command: &DirectoryCommand) -> Result<NodeId, Refusal> {
-        let Done::NodeRegistered { node, .. } = self.propose_directory(command)? else {
+    pub(super) fn register(&mut self, command: &Command) -> Result<NodeId, Refusal> {
+        let Done::NodeRegistered { node, .. } = self.propose(command.clone())? else {
             unreachable!("a registration answers with the node");
         };
         let incarnation = self.view().node(node).expect("the node has registered").incarnation;

@@ -16,7 +16,7 @@ use palisade_engine::{Engine, EngineConfig, Epoch, PartitionId};
 use palisade_engine_io::simulated::{SimulatedMachine, SimulatedNetwork, SimulatedRuntime};
 use palisade_sidecar::types::Refusal;
 use palisade_sidecar_metadata::state;
-use palisade_sidecar_metadata::state::{DirectoryCommand, GrantView, RegisterNode};
+use palisade_sidecar_metadata::state::{Command, GrantView, RegisterNode};
 use palisade_sidecar_voter::controller::{EpochEvent, NotRenewed, Run};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
@@ -243,8 +243,12 @@ impl Node {
         }
     }
 
-    fn register_command(&self) -> DirectoryCommand {
-        DirectoryCommand::Register(self.registration(), self.directory().history.clone())
+    fn register_command(&self) -> Command {
+        Command::StartNode {
+            node: self.registration(),
+            history: self.directory().history.clone(),
+            host: None,
+        }
     }
 }
 

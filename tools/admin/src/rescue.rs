@@ -7,7 +7,7 @@ use futures_util::future::try_join_all;
 use palisade_cli::{AdminArgs, StreamAdoptArgs};
 use palisade_process::outcome::{Outcome, Refusal};
 use palisade_sidecar::admin::{
-    AdminAnswer, AdminClient, Adoption, NodeEntry, SafeguardChange, SafeguardRequest,
+    AdminAnswer, AdminClient, Adoption, NodeEntry, SafeguardRequest, ToolChange,
 };
 use palisade_sidecar::types::{Duty, GROUPS_SUFFIX, OperationId};
 use palisade_sidecar_metadata::state::{
@@ -54,7 +54,7 @@ pub(crate) async fn adopt(args: &StreamAdoptArgs, json: bool) -> anyhow::Result<
     let warnings = warnings_of(&adoption, known.get(&adoption.uuid).copied());
     let operation_id = args.change.operation_id.map(OperationId);
     let answer =
-        propose(SafeguardChange::Adopt(adoption), operation_id, args.change.dry_run, admin).await?;
+        propose(ToolChange::Adopt(adoption), operation_id, args.change.dry_run, admin).await?;
     let outcome = print_answer(&answer, json)?;
     if outcome != Outcome::Done {
         return Ok(outcome);
@@ -64,7 +64,7 @@ pub(crate) async fn adopt(args: &StreamAdoptArgs, json: bool) -> anyhow::Result<
     }
     let has_groups = match &groups[..] {
         [only] if !args.change.dry_run => {
-            let answer = propose(SafeguardChange::Adopt(only.clone()), None, false, admin).await?;
+            let answer = propose(ToolChange::Adopt(only.clone()), None, false, admin).await?;
             matches!(answer, AdminAnswer::Admitted { .. })
         }
         _ => groups.is_empty() || args.change.dry_run,
@@ -165,7 +165,7 @@ pub(crate) async fn replicas_of(
 }
 
 pub(crate) async fn propose(
-    change: SafeguardChange,
+    change: ToolChange,
     operation_id: Option<OperationId>,
     dry_run: bool,
     admin: &AdminArgs,

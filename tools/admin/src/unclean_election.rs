@@ -3,7 +3,7 @@
 use palisade_cli::{ChangeArgs, PartitionRecoverArgs, parse_partition};
 use palisade_process::outcome::{Outcome, Refusal, UsageError};
 use palisade_sidecar::admin::{
-    AdminAnswer, AdminChange, ChangeRequest, PartitionHealth, SafeguardChange,
+    AdminAnswer, AdminChange, ChangeRequest, PartitionHealth, ToolChange,
 };
 use palisade_sidecar::types::{OperationId, ReplicaState, ReplicaStatus};
 use palisade_sidecar_metadata::state::{Epoch, PartitionId};
@@ -147,8 +147,7 @@ impl Recovery<'_> {
             && let Some(expected_epoch) = Epoch::parse(&lost.epoch)
             && let Some(&Replica { node, id, .. }) = self.find_former(&lost.partition).await?
         {
-            let accept =
-                SafeguardChange::AcceptLoss { partition: id, expected_epoch, replica: node };
+            let accept = ToolChange::AcceptLoss { partition: id, expected_epoch, replica: node };
             // The expected epoch makes a repetition harmless.
             return propose(accept, None, dry_run, admin).await;
         }

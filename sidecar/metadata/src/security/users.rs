@@ -9,7 +9,6 @@ use serde_json::{Value, json};
 use super::pattern::{self, EVERY_STREAM};
 use super::rights::{Rights, RightsRules};
 use super::token::{TokenError, Verifier};
-use crate::state::{DEFAULTS_LAYOUT, USERS_LAYOUT};
 use crate::wire::users::UserOffer;
 
 /// The most users. With the limit on rights, the whole table fits one message to a node.
@@ -130,18 +129,9 @@ impl UserChange {
         self.rights().is_some_and(|rights| rights.patterns().any(|text| text != EVERY_STREAM))
     }
 
-    /// Returns the metadata layout that every voter must read.
-    #[must_use]
-    pub fn layout(&self) -> u8 {
-        let names_one_stream = self
-            .rights()
-            .is_some_and(|rights| rights.patterns().any(|text| pattern::is_name(text)));
-        if names_one_stream || matches!(self, UserChange::Confirm { .. } | UserChange::Recreate(_))
-        {
-            DEFAULTS_LAYOUT
-        } else {
-            USERS_LAYOUT
-        }
+    /// Returns whether the change gives a right on a single stream, rather than on a prefix.
+    pub(crate) fn names_one_stream(&self) -> bool {
+        self.rights().is_some_and(|rights| rights.patterns().any(|text| pattern::is_name(text)))
     }
 
     /// Describes the change for the audit log, without the hashes of a token.

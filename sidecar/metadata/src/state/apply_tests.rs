@@ -10,7 +10,7 @@ use super::{
     Adopted, AlterStream, Command, CreateStream, Done, Duty, ElectOwner, Epoch, GrowStream, Kept,
     NodeId, OPERATIONS_MAX, OperationId, Outcome, PartitionId, Policy, Progress, Proposal, Reason,
     RecordOwner, Refusal, RegisterNode, ReplicaSet, StorageId, StreamKind, StreamSettings,
-    TOMBSTONES_MAX, View, Won, decode, encode, version1,
+    TOMBSTONES_MAX, View, Won, decode, encode,
 };
 
 pub(super) fn register(name: &str, incarnation: u64, storage: u128) -> Command {
@@ -244,10 +244,7 @@ fn unknown_version_or_truncated_bytes_are_rejected() {
     bytes[0] += 1;
     assert!(View::decode(&bytes).is_err());
     let command = encode(&proposal(7, Command::Noop));
-    assert_eq!(
-        decode::<Proposal, version1::Proposal>(&command).unwrap(),
-        proposal(7, Command::Noop)
-    );
+    assert_eq!(decode::<Proposal>(&command).unwrap(), proposal(7, Command::Noop));
 }
 
 /// Generates any command. The arguments come from small ranges so that commands interact.

@@ -1,19 +1,28 @@
 //! The commands of the metadata state machine. A command names the epoch or version that it
-//! expects, and `apply` rejects a mismatch. `version1.rs` reads the commands in older log entries.
+//! expects, and `apply` rejects a mismatch.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::configuration::StreamChange;
 use super::copies::CopiesTold;
+use super::directory_history::{DirectoryHistory, Stamp};
 use super::id::{Epoch, NodeId, OperationId, PartitionId, StorageId};
+use super::labels::LabelChange;
 use super::node::Duty;
+use super::queues::QueueConfig;
+use super::replication::SetChange;
+use super::safeguards::Adoption;
 use super::stream::{LogPoint, Policy, Reason, ReplicaSet, StreamKind, StreamSettings};
+use super::unclaimed::Inventory;
+use crate::security::UserChange;
+use crate::wire::users::UserOffer;
 
 /// The maximum number of partitions in one stream.
 pub const STREAM_PARTITIONS_MAX: u32 = 100_000;
 
 /// A command and its operation id. One Raft log entry holds a batch of proposals.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proposal {
     /// The idempotency key: a retry uses the same id.
     pub operation: OperationId,
@@ -21,7 +30,7 @@ pub struct Proposal {
     pub command: Command,
 }
 
-/// One change to the metadata.
+/// One change to the metadata. The order of the variants is part of the stored log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     /// Changes nothing. Used as a new leader's barrier and as the canary.
@@ -33,7 +42,7 @@ pub enum Command {
         /// The initial voters with their storage ids, so that a wiped voter can be detected.
         voters: Vec<(String, StorageId)>,
     },
-    /// Registers a new incarnation of a node, or the same incarnation again.
+    /// Registers an incarnation of a node, without any check of its directory.
     RegisterNode(RegisterNode),
     /// Declares an incarnation of a node gone, because its lease has expired.
     NodeGone {
@@ -64,8 +73,7 @@ pub enum Command {
         /// The version that the caller expects, or `None` to skip the check.
         expected_version: Option<u64>,
     },
-    /// A stream creation from a version 1 log entry that version 1 did not support. Replaying the
-    /// entry rejects it in the same way.
+    /// Is always refused. It only keeps its place in the order.
     CreateUnserved(CreateStream),
     /// Starts a new term for each partition, skipping those whose epoch has changed. One log entry
     /// can carry thousands.
@@ -137,6 +145,95 @@ pub enum Command {
     /// epoch is skipped if it is already listed, too old to keep, or not followed by a recorded
     /// owner.
     RecordUnseen(Vec<(PartitionId, Epoch)>),
+    /// Registers a node together with its directory's history. The state machine assigns the
+    /// incarnation, and accepts a new storage id only after the node's last incarnation is gone.
+    StartNode {
+        /// The node.
+        node: RegisterNode,
+        /// The history of its data directory.
+        history: DirectoryHistory,
+        /// Its host, which may be empty. Only old log entries have none.
+        host: Option<String>,
+    },
+    /// Records the newest stamp of each listed incarnation, as `(node, incarnation, stamp)`.
+    NoteStamps(Vec<(NodeId, u64, Stamp)>),
+    /// Records the wire version of a node's incarnation.
+    NoteVersion {
+        /// The node.
+        node: NodeId,
+        /// Its incarnation.
+        incarnation: u64,
+        /// The newest wire version that it supports.
+        version: u8,
+    },
+    /// Changes the labels of a node or a stream.
+    SetLabels(LabelChange),
+    /// Creates or alters a stream together with its labels, as a whole or not at all.
+    Configure {
+        /// The creation or the change.
+        stream: StreamChange,
+        /// Each key with its new value, or `None` to remove it.
+        labels: Vec<(String, Option<String>)>,
+    },
+    /// Changes replica sets for the reconciler.
+    Reconcile(Vec<SetChange>),
+    /// Creates a queue together with its labels.
+    CreateQueue {
+        /// The queue's stream.
+        create: CreateStream,
+        /// The queue's settings.
+        config: QueueConfig,
+        /// The labels.
+        labels: Vec<(String, Option<String>)>,
+    },
+    /// Creates a queue in an old log entry, which leaves the older rules in force.
+    CreateUnlabelledQueue(CreateStream, QueueConfig),
+    /// Creates the stream for the consumer groups of a stream, unless it exists.
+    CreateGroups {
+        /// The name of the stream that the groups read.
+        of: String,
+    },
+    /// Creates the stream of the transaction coordinators, unless it exists.
+    CreateCoordinators,
+    /// Changes a user.
+    ChangeUser(UserChange),
+    /// Records a complete backup of all streams.
+    RecordBackup {
+        /// When it began, in milliseconds since 1970.
+        began_ms: u64,
+    },
+    /// Takes a part of a node's users, while a metadata recovery has paused them.
+    OfferUsers {
+        /// The node's name.
+        node: String,
+        /// The part.
+        offer: UserOffer,
+    },
+    /// Records streams that a node has and recovered metadata lacks.
+    TakeInventory {
+        /// The node.
+        node: NodeId,
+        /// Its incarnation.
+        incarnation: u64,
+        /// A part of its streams.
+        part: Inventory,
+    },
+    /// Adds such a stream to the metadata.
+    Adopt(Adoption),
+    /// Like [`Command::AcceptLoss`], for a node that the metadata no longer lists for the
+    /// partition. The proposer has seen that the node has a replica.
+    AcceptLossOfFormer {
+        /// The partition.
+        partition: PartitionId,
+        /// The epoch that the caller expects.
+        expected_epoch: Epoch,
+        /// The replica to continue from.
+        replica: NodeId,
+    },
+    /// Only makes [`View::has_safeguards`](super::View::has_safeguards) true.
+    BeginSafeguards,
+    /// Only makes [`View::has_defaults`](super::View::has_defaults) true.
+    BeginDefaults,
 }
 
 impl Command {
@@ -157,7 +254,30 @@ impl Command {
                 | Command::AcceptLoss { .. }
                 | Command::SetDuty { .. }
                 | Command::RecordVoterChange { .. }
+                | Command::Configure { .. }
+                | Command::CreateQueue { .. }
+                | Command::CreateUnlabelledQueue(..)
+                | Command::CreateGroups { .. }
+                | Command::CreateCoordinators
+                | Command::ChangeUser(_)
+                | Command::RecordBackup { .. }
+                | Command::Adopt(_)
+                | Command::AcceptLossOfFormer { .. }
         )
+    }
+
+    /// Returns `false` for the background commands that an idle cluster also gets.
+    #[must_use]
+    pub fn is_change(&self) -> bool {
+        match self {
+            Command::Reconcile(changes) => !changes.is_empty(),
+            Command::Noop
+            | Command::NoteStamps(_)
+            | Command::NoteVersion { .. }
+            | Command::BeginSafeguards
+            | Command::BeginDefaults => false,
+            _ => true,
+        }
     }
 }
 
@@ -166,7 +286,13 @@ impl Proposal {
     #[must_use]
     pub fn repeats_safely(&self) -> bool {
         self.command.is_recorded()
-            || matches!(self.command, Command::Noop | Command::RegisterNode(_))
+            || matches!(
+                self.command,
+                Command::Noop
+                    | Command::RegisterNode(_)
+                    | Command::BeginSafeguards
+                    | Command::BeginDefaults
+            )
     }
 }
 

@@ -5,9 +5,9 @@ use uuid::Uuid;
 
 use super::apply_tests::{Log, alter, command, create, register};
 use super::{
-    AlterStream, Command, CompactionConfig, Configuration, CreateStream, Creation,
-    DirectoryCommand, DirectoryHistory, KAFKA_GROUPS_STREAM, LABEL_BYTES_MAX, Labelled, NewStream,
-    NodeId, OperationId, Outcome, Policy, Refusal, StreamChange, StreamSettings, View,
+    AlterStream, Command, CompactionConfig, CreateStream, DirectoryHistory, KAFKA_GROUPS_STREAM,
+    LABEL_BYTES_MAX, Labelled, NodeId, OperationId, Outcome, Policy, Proposal, Refusal,
+    StreamChange, StreamSettings, View,
 };
 
 /// Returns a cluster with the stream `s`, which has the label `k=first` and an ack quorum of 3.
@@ -22,15 +22,15 @@ fn with_stream() -> (Log, Uuid) {
     (log, uuid)
 }
 
-fn configuration(operation: u64, stream: StreamChange, label: &str) -> DirectoryCommand {
+fn configuration(operation: u64, stream: StreamChange, label: &str) -> Proposal {
     let operation = OperationId(Uuid::from_u64_pair(operation, 0));
     let labels = vec![("k".to_owned(), Some(label.to_owned()))];
-    DirectoryCommand::Configure(Configuration { operation, stream, labels })
+    Proposal { operation, command: Command::Configure { stream, labels } }
 }
 
 fn configure(log: &mut Log, stream: StreamChange, label: &str) -> Result<(), Refusal> {
     let index = log.view.index + 1;
-    match log.view.apply_directory(index, &configuration(index, stream, label)) {
+    match log.view.apply(index, &[configuration(index, stream, label)]).remove(0) {
         Outcome::Done(_) => Ok(()),
         Outcome::Refused(refusal) => Err(refusal),
     }
@@ -56,14 +56,13 @@ fn view_takes_layout_7_with_its_first_configuration() {
 #[test]
 fn compaction_needs_upgraded_nodes_and_stays_on() {
     let (mut log, uuid) = with_stream();
-    let apply = |view: &mut View, command| match view.apply_directory(view.index + 1, &command) {
+    let apply = |view: &mut View, command| match view.apply_next(command) {
         Outcome::Done(_) => "done",
         Outcome::Refused(refusal) => refusal.code(),
     };
     let set = |labels| {
-        let operation = OperationId::random();
         let stream = StreamChange::Alter { alter: alter(uuid), ack_quorum: None };
-        DirectoryCommand::Configure(Configuration { operation, stream, labels })
+        Command::Configure { stream, labels }
     };
     let compact = |dirty_percent, lag_min_ms| {
         set(CompactionConfig { dirty_percent, lag_min_ms, ..Default::default() }
@@ -80,7 +79,7 @@ fn compaction_needs_upgraded_nodes_and_stays_on() {
         assert_eq!(apply(view, compact(None, None)), "node_too_old");
         let (history, node) = start(name, storage);
         assert_eq!(
-            apply(view, DirectoryCommand::RegisterOnHost(node, history, String::new())),
+            apply(view, Command::StartNode { node, history, host: Some(String::new()) }),
             "done"
         );
     }
@@ -90,7 +89,7 @@ fn compaction_needs_upgraded_nodes_and_stays_on() {
         (compact(None, Some(7)), "done"),
         (compact(Some(101), None), "bad_compaction"),
         (set(vec![("palisade.compact".to_owned(), None)]), "bad_compaction"),
-        (DirectoryCommand::Register(old, history), "node_too_old"),
+        (Command::StartNode { node: old, history, host: None }, "node_too_old"),
     ] {
         assert_eq!(apply(view, command), outcome);
     }
@@ -114,9 +113,8 @@ fn stream_is_created_with_its_labels_or_not_at_all() {
 #[test]
 fn new_ack_quorum_seals_the_old_one_in_the_stream_and_its_groups() {
     let (mut log, uuid) = with_stream();
-    let stream = NewStream::Groups { of: "s".to_owned() };
-    let groups = DirectoryCommand::Create(Creation { operation: OperationId(Uuid::nil()), stream });
-    log.view.apply_directory(log.view.index + 1, &groups);
+    let groups = Command::CreateGroups { of: "s".to_owned() };
+    log.view.apply_next(groups);
 
     configure(&mut log, quorum(uuid, 2, None), "").unwrap();
 

@@ -6,7 +6,7 @@
 
 use super::name::parse_duration;
 use super::placement::count_hosts;
-use super::{DEFAULTS_LAYOUT, GROUPS_SUFFIX, Labelled, Policy, Stream, StreamRole, View};
+use super::{GROUPS_SUFFIX, Labelled, Policy, Stream, StreamRole, View};
 use crate::millis::millis;
 
 /// The label of a stream that has a replica on each host, up to the number in the label's value.
@@ -91,11 +91,6 @@ impl View {
     #[must_use]
     pub fn lasting_hosts(&self, enough: u8) -> u8 {
         count_hosts(self.lasting_nodes().map(|node| self.location(node.id)), enough)
-    }
-
-    /// Returns whether layout 11 is in force.
-    pub(super) fn has_defaults(&self) -> bool {
-        self.layout() >= DEFAULTS_LAYOUT
     }
 
     /// Returns the number of replicas to which a stream grows, unless its count is fixed.

@@ -4,9 +4,8 @@ use uuid::Uuid;
 
 use super::apply_tests::{Log, create, register};
 use super::{
-    AUTOMATIC_POLICY_LABEL, AlterStream, Command, Configuration, CreateStream, DirectoryCommand,
-    DirectoryHistory, Duty, NodeId, OperationId, Outcome, Policy, REPLICAS_TARGET_LABEL,
-    RESTORING_LABEL, ReplicationChange, SafeguardChange, SafeguardCommand, StreamChange,
+    AUTOMATIC_POLICY_LABEL, AlterStream, Command, CreateStream, DirectoryHistory, Duty, NodeId,
+    Outcome, Policy, REPLICAS_TARGET_LABEL, RESTORING_LABEL, ReplicationChange, StreamChange,
     StreamDefaults, TRANSACTIONS_STREAM, View,
 };
 use crate::status::PolicyShape;
@@ -30,12 +29,12 @@ impl Cluster {
 
     fn new() -> Cluster {
         let mut cluster = Cluster::before_layout();
-        cluster.safeguard(SafeguardChange::BeginDefaults);
+        cluster.apply(Command::BeginDefaults);
         cluster
     }
 
-    fn apply(&mut self, command: &DirectoryCommand) {
-        let outcome = self.0.view.apply_directory(self.0.view.index + 1, command);
+    fn apply(&mut self, command: Command) {
+        let outcome = self.0.view.apply_next(command);
         assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
         assert_eq!(View::decode(&self.0.view.encode()).unwrap(), self.0.view);
     }
@@ -45,7 +44,7 @@ impl Cluster {
             unreachable!()
         };
         let history = DirectoryHistory::new(node.storage, 1);
-        self.apply(&DirectoryCommand::RegisterOnHost(node, history, host.to_owned()));
+        self.apply(Command::StartNode { node, history, host: Some(host.to_owned()) });
     }
 
     fn empty(&mut self, number: u32) {
@@ -53,16 +52,9 @@ impl Cluster {
         self.0.done(Command::SetDuty { node, duty: Duty::Emptying, expected_version: None });
     }
 
-    fn safeguard(&mut self, change: SafeguardChange) {
-        let operation = OperationId::random();
-        self.apply(&DirectoryCommand::Safeguard(SafeguardCommand { operation, change }));
-    }
-
     fn configure(&mut self, stream: StreamChange, labels: &[(&str, Option<&str>)]) {
         let labels = labels.iter().map(|(key, value)| ((*key).into(), value.map(Into::into)));
-        let operation = OperationId::random();
-        let configuration = Configuration { operation, stream, labels: labels.collect() };
-        self.apply(&DirectoryCommand::Configure(configuration));
+        self.apply(Command::Configure { stream, labels: labels.collect() });
     }
 
     fn change(&self, replicas: Option<u8>, policy: Option<Policy>) -> StreamChange {
@@ -109,7 +101,7 @@ fn policy_that_was_named_before_the_layout_stays() {
     cluster.start(3, "c");
     cluster.configure(cluster.change(Some(3), Some(Policy::ServeSettled)), &[]);
 
-    cluster.safeguard(SafeguardChange::BeginDefaults);
+    cluster.apply(Command::BeginDefaults);
 
     assert_eq!(cluster.shape("s"), (3, 2, Policy::ServeSettled));
 }
@@ -124,7 +116,7 @@ fn no_rule_or_setting_applies_before_the_layout() {
     assert_eq!(cluster.shape("s"), SINGLE);
     assert_eq!(cluster.0.refused(set.clone()).code(), "bad_config");
 
-    cluster.safeguard(SafeguardChange::BeginDefaults);
+    cluster.apply(Command::BeginDefaults);
     cluster.0.done(set);
     assert_eq!(cluster.shape("s"), PAIR);
     assert_eq!(cluster.0.view.stream_defaults().replicas_target, 5);
@@ -158,7 +150,7 @@ fn stream_does_not_shrink_while_a_wiped_member_waits_to_be_admitted() {
 
     let Command::RegisterNode(wiped) = register("n3", 1, 33) else { unreachable!() };
     let history = DirectoryHistory::new(wiped.storage, 1);
-    cluster.apply(&DirectoryCommand::RegisterOnHost(wiped, history, "c".to_owned()));
+    cluster.apply(Command::StartNode { node: wiped, history, host: Some("c".to_owned()) });
     cluster.start(4, "d");
 
     assert_eq!(cluster.0.view.node(NodeId(3)).unwrap().duty, Duty::Waiting);
@@ -184,9 +176,9 @@ fn quorum_cannot_be_named_before_the_partitions_have_grown_to_it() {
         };
         let replication = ReplicationChange { replicas, ack_quorum, min_replicas };
         let stream = StreamChange::Declare { alter, replication };
-        let change = Configuration { operation: OperationId::random(), stream, labels: Vec::new() };
+        let change = Command::Configure { stream, labels: Vec::new() };
 
-        let outcome = cluster.0.view.dry_run_configuration(&change);
+        let outcome = cluster.0.view.dry_run(&change);
 
         assert_eq!(matches!(outcome, Outcome::Refused(_)), is_refused, "{replication:?}");
     }
@@ -249,8 +241,8 @@ fn restored_stream_takes_limits_compaction_and_policy_only_as_it_opens() {
     let compact = vec![("palisade.compact".to_owned(), Some(String::new()))];
 
     for (stream, labels) in [(limit.clone(), vec![]), (policy, vec![]), (nothing, compact)] {
-        let configuration = Configuration { operation: OperationId::random(), stream, labels };
-        let outcome = cluster.0.view.dry_run_configuration(&configuration);
+        let configuration = Command::Configure { stream, labels };
+        let outcome = cluster.0.view.dry_run(&configuration);
         assert!(format!("{outcome:?}").contains("being restored"), "{outcome:?}");
     }
 
@@ -274,13 +266,9 @@ fn partitions_that_have_their_replicas_get_a_term_with_the_new_policy() {
 fn coordinators_follow_the_hosts_and_either_of_a_pair_continues_alone() {
     for mut cluster in [Cluster::new(), Cluster::before_layout()] {
         let node = NodeId(1);
-        cluster.apply(&DirectoryCommand::NoteVersion {
-            node,
-            incarnation: 1,
-            version: OLDEST_VERSION,
-        });
-        cluster.safeguard(SafeguardChange::CreateCoordinators);
-        cluster.safeguard(SafeguardChange::BeginDefaults);
+        cluster.apply(Command::NoteVersion { node, incarnation: 1, version: OLDEST_VERSION });
+        cluster.apply(Command::CreateCoordinators);
+        cluster.apply(Command::BeginDefaults);
         let replication = |cluster: &Cluster| {
             let minimum = cluster.0.view.min_replicas(cluster.uuid(TRANSACTIONS_STREAM));
             (cluster.shape(TRANSACTIONS_STREAM), minimum)

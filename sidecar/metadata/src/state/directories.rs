@@ -1,76 +1,17 @@
-//! The metadata's record of the nodes' data directories (metadata layout 3).
+//! The metadata's record of the nodes' data directories.
 //!
 //! A directory that is behind its recorded stamp must never count under its old storage id, because
 //! it has lost records and promises that other replicas rely on.
 
 use serde::{Deserialize, Serialize};
 
-use super::apply::UserCommand;
-use super::command::RegisterNode;
-use super::configuration::Configuration;
 use super::directory_history::{DirectoryHistory, Stamp};
 use super::id::{NodeId, PartitionId, StorageId};
-use super::labels::LabelChange;
-use super::queues::Creation;
-use super::replication::SetChange;
 use super::shared_map::SharedMap;
-use super::unclaimed::Inventory;
 use super::view::View;
-use crate::wire::users::UserOffer;
 
 /// The maximum number of storage ids that are tracked per node.
 const STORAGES_MAX: usize = 16;
-
-/// A command that layout 2 lacks: a change to the record of data directories, to labels or to
-/// users, the creation of a queue or of consumer groups, or a stream's configuration.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum DirectoryCommand {
-    /// Registers a node together with its directory's history. The state machine assigns the
-    /// incarnation, and accepts a new storage id only after the node's last incarnation is gone.
-    Register(RegisterNode, DirectoryHistory),
-    /// Records the newest stamp of each listed incarnation, as `(node, incarnation, stamp)`.
-    NoteStamps(Vec<(NodeId, u64, Stamp)>),
-    /// Changes labels. Every voter must read layout 4.
-    SetLabels(LabelChange),
-    /// Every voter must read layout 5.
-    Create(Creation),
-    /// Every voter must read layout 6.
-    ChangeUser(UserCommand),
-    /// Every voter must read layout 7.
-    Configure(Configuration),
-    /// Like `Register`, with the node's host, which may be empty (layout 8).
-    RegisterOnHost(RegisterNode, DirectoryHistory, String),
-    /// Changes replica sets for the reconciler. Even an empty list puts layout 8 in force.
-    Reconcile(Vec<SetChange>),
-    /// Every voter must read layout 9.
-    Safeguard(super::SafeguardCommand),
-    /// Records the wire version of a node's incarnation. Every voter must read layout 10.
-    NoteVersion {
-        /// The node.
-        node: NodeId,
-        /// Its incarnation.
-        incarnation: u64,
-        /// The newest wire version that it supports.
-        version: u8,
-    },
-    /// Takes a part of a node's users while they are paused, which they are only in layout 11.
-    OfferUsers {
-        /// The node's name.
-        node: String,
-        /// The part.
-        offer: UserOffer,
-    },
-    /// Records streams that a node has and the metadata lacks. Layout 11 must be in force.
-    TakeInventory {
-        /// The node.
-        node: NodeId,
-        /// Its incarnation.
-        incarnation: u64,
-        /// A part of its streams.
-        part: Inventory,
-    },
-}
 
 /// The last stamp of each storage id of each node. The most recently used id comes last.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,9 +6,8 @@ use super::{LabelChange, LabelTarget};
 
 use super::apply_tests::{Log, create, register};
 use super::{
-    AnyProposal, Command, CreateStream, DirectoryCommand, DirectoryHistory, Done, Duty, Epoch,
-    Moved, NodeId, OperationId, Outcome, PartitionId, Proposal, Refusal, RegisterNode,
-    ReplicaFault, StorageId, View, Won,
+    Command, CreateStream, DirectoryHistory, Done, Duty, Epoch, Moved, NodeId, OperationId,
+    Outcome, PartitionId, Proposal, Refusal, RegisterNode, ReplicaFault, StorageId, View, Won,
 };
 
 const N1: NodeId = NodeId(1);
@@ -29,19 +28,33 @@ fn registration(incarnation: u64, known_as: Option<NodeId>) -> RegisterNode {
     RegisterNode { known_as, ..register }
 }
 
-fn apply(log: &mut Log, command: &DirectoryCommand) -> Result<(), Refusal> {
-    match log.view.apply_directory(log.view.index + 1, command) {
+fn apply(log: &mut Log, command: &Command) -> Result<(), Refusal> {
+    match log.view.apply_next(command.clone()) {
         Outcome::Done(_) => Ok(()),
         Outcome::Refused(refusal) => Err(refusal),
     }
 }
 
 fn start(log: &mut Log, incarnation: u64, history: &DirectoryHistory) -> Result<(), Refusal> {
-    apply(log, &DirectoryCommand::Register(registration(incarnation, Some(N1)), history.clone()))
+    apply(
+        log,
+        &Command::StartNode {
+            node: registration(incarnation, Some(N1)),
+            history: history.clone(),
+            host: None,
+        },
+    )
 }
 
 fn start_empty(log: &mut Log, storage: u128) -> Result<(), Refusal> {
-    apply(log, &DirectoryCommand::Register(registration(1, None), directory(storage)))
+    apply(
+        log,
+        &Command::StartNode {
+            node: registration(1, None),
+            history: directory(storage),
+            host: None,
+        },
+    )
 }
 
 fn declare_gone(log: &mut Log) {
@@ -82,7 +95,7 @@ fn snapshot_of_a_running_node_is_refused_once_a_later_stamp_is_noted() {
     running.advance();
 
     let stamps = vec![(N1, 1, running.stamp()), (N1, 1, snapshot.stamp())];
-    apply(&mut log, &DirectoryCommand::NoteStamps(stamps)).unwrap();
+    apply(&mut log, &Command::NoteStamps(stamps)).unwrap();
 
     let refused = start(&mut log, 2, &restarted(&snapshot, 9));
     assert!(matches!(refused, Err(Refusal::DirectoryBehind { .. })), "{refused:?}");
@@ -214,25 +227,29 @@ fn view_takes_layout_4_with_its_first_label() {
     let mut log = with_n1(&directory(1));
     let target = LabelTarget::Node("n1".to_owned());
     let changes = vec![("k".to_owned(), Some("v".to_owned()))];
-    let command = DirectoryCommand::SetLabels(LabelChange { target, replaces_all: false, changes });
+    let command = Command::SetLabels(LabelChange { target, replaces_all: false, changes });
 
     apply(&mut log, &command).unwrap();
 
     let encoded = log.view.encode();
     assert_eq!((encoded[0], &View::decode(&encoded).unwrap()), (4, &log.view));
     assert!(encoded.ends_with(b"\x01\x01\x00\x01\x01\x01k\x01v"), "{encoded:?}");
-    assert_eq!(postcard::to_allocvec(&command).unwrap(), b"\x02\x00\x02n1\x00\x01\x01k\x01\x01v");
+    let proposal = Proposal { operation: OperationId::random(), command };
+    assert_eq!(
+        postcard::to_allocvec(&proposal).unwrap(),
+        b"\x00\x02\x00\x02n1\x00\x01\x01k\x01\x01v"
+    );
 }
 
 #[test]
 fn log_items_of_both_layouts_keep_their_bytes() {
     let public = Proposal { operation: OperationId(Uuid::nil()), command: Command::Noop };
-    let stamps = DirectoryCommand::NoteStamps(vec![(N1, 7, directory(0).stamp())]);
-    let items = vec![AnyProposal::Public(public.clone()), AnyProposal::Directory(stamps)];
+    let stamps = Command::NoteStamps(vec![(N1, 7, directory(0).stamp())]);
+    let items = vec![public.clone(), Proposal { command: stamps, ..public }];
 
     let bytes = postcard::to_stdvec(&items).unwrap();
 
     let released = postcard::to_stdvec(&public).unwrap();
     assert_eq!(bytes, [&[2][..], &released, &[0, 1, 1, 1, 7, 1, 0]].concat());
-    assert_eq!(postcard::from_bytes::<Vec<AnyProposal>>(&bytes).unwrap(), items);
+    assert_eq!(postcard::from_bytes::<Vec<Proposal>>(&bytes).unwrap(), items);
 }

@@ -4,11 +4,9 @@
 //! the state. Text that `apply` writes into the state (election evidence, the fields of a refusal)
 //! is replicated data: rewording it would make voters of different builds diverge.
 
-mod any_proposal;
 mod apply;
 #[cfg(test)]
 mod apply_tests;
-mod codec;
 mod command;
 mod compaction;
 mod configuration;
@@ -29,6 +27,7 @@ pub mod name;
 mod node;
 mod operation_log;
 mod outcome;
+mod partitions;
 mod paused_retention;
 mod paused_users;
 mod placement;
@@ -45,39 +44,27 @@ mod safeguard_tests;
 mod safeguards;
 mod setting;
 mod shared_map;
-mod spare_streams;
 mod stream;
 mod transactions;
 mod unclaimed;
+pub mod upgrade;
 #[cfg(test)]
 mod user_tests;
-pub mod version1;
 mod view;
 mod work;
 
-pub use any_proposal::AnyProposal;
 pub use apply::{
     NODES_MAX, OPERATIONS_MAX, PARTITIONS_MAX, REPLICAS_MAX, Recovery, STREAMS_MAX, TOMBSTONES_MAX,
-    UserCommand, VOTERS_MAX,
-};
-pub use codec::{
-    CONFIGURATION_LAYOUT, DEFAULTS_LAYOUT, DIRECTORIES_LAYOUT, DecodeError, LABELS_LAYOUT,
-    NEWEST_LAYOUT, OLDEST_PEER_LAYOUT, QUEUES_LAYOUT, REPLICATION_LAYOUT, SAFEGUARDS_LAYOUT,
-    STATE_VERSION, TRANSACTIONS_LAYOUT, USERS_LAYOUT, decode, encode,
+    VOTERS_MAX,
 };
 pub use command::{
     Adopted, AlterStream, Command, CreateStream, ElectOwner, GrowStream, Moved, Proposal,
     RecordOwner, RegisterNode, STREAM_PARTITIONS_MAX, Won,
 };
 pub use compaction::CompactionConfig;
-#[doc(hidden)]
-pub use configuration::Configuration;
 pub use configuration::StreamChange;
 pub use copies::{CopiesTold, FailedCopies, FailedCopy, Kept, KeptBecause, ReplicaFault};
 pub use defaults::{AUTOMATIC_POLICY_LABEL, REPLICAS_TARGET_LABEL, StreamDefaults};
-// Exported for the simulator, which runs the real state machine.
-#[doc(hidden)]
-pub use directories::DirectoryCommand;
 #[doc(hidden)]
 pub use directory_history::{DirectoryHistory, Stamp};
 pub use id::{Epoch, NodeId, OperationId, PartitionId, StorageId};
@@ -86,21 +73,18 @@ pub use labels::LabelChange;
 pub use labels::{LABEL_BYTES_MAX, LabelTarget, Labelled, RESTORING_LABEL};
 pub use node::{Duty, Node};
 pub use outcome::{Done, Operation, Outcome};
+pub use partitions::Partitions;
 #[doc(hidden)]
 pub use paused_retention::{PAUSED_RETENTION_LABEL, PausedRetention};
 pub use paused_users::PausedUsers;
 pub use placement::Location;
-#[doc(hidden)]
-pub use queues::Creation;
-pub use queues::{
-    GROUPS_SUFFIX, KAFKA_GROUPS_STREAM, LETTERS_PARTITION, NewStream, QueueConfig, StreamRole,
-};
+pub use queues::{GROUPS_SUFFIX, KAFKA_GROUPS_STREAM, LETTERS_PARTITION, QueueConfig, StreamRole};
 pub use refusal::Refusal;
 pub use replication::{
     OPEN_SETS_MAX, Replication, ReplicationChange, SetChange, SetStep, stores_groups,
 };
 #[doc(hidden)]
-pub use safeguards::{Adoption, SafeguardChange, SafeguardCommand};
+pub use safeguards::Adoption;
 pub use setting::{ADMISSION, CANARY_INTERVAL, MANUAL, SETTINGS, Setting};
 pub use stream::{
     Deposed, Descriptor, Election, FIRST_EVIDENCE, HISTORY_MAX, LogPoint, Partition, Policy,
@@ -108,5 +92,6 @@ pub use stream::{
 };
 pub use transactions::{TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM};
 pub use unclaimed::{HeldStream, Inventory, Unclaimed};
+pub use upgrade::{DecodeError, NEWEST_LAYOUT, OLDEST_PEER_LAYOUT, decode, encode};
 pub use view::{ConfigEntry, GrantView, View};
 pub use work::{Progress, Stage, Work};

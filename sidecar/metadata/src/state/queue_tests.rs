@@ -4,8 +4,8 @@ use uuid::Uuid;
 
 use super::apply_tests::{Log, create, register};
 use super::{
-    Command, Creation, DirectoryCommand, Done, NewStream, OperationId, Outcome, QueueConfig,
-    Refusal, StreamKind, StreamRole, View,
+    Command, Done, OperationId, Outcome, Proposal, QueueConfig, Refusal, StreamKind, StreamRole,
+    View,
 };
 
 fn with_node() -> Log {
@@ -14,27 +14,24 @@ fn with_node() -> Log {
     log
 }
 
-fn command(operation: u128, stream: NewStream) -> DirectoryCommand {
-    DirectoryCommand::Create(Creation {
-        operation: OperationId(Uuid::from_u128(operation << 64)),
-        stream,
-    })
+fn proposal(operation: u128, command: Command) -> Proposal {
+    Proposal { operation: OperationId(Uuid::from_u128(operation << 64)), command }
 }
 
-fn apply(log: &mut Log, operation: u128, stream: NewStream) -> Result<Uuid, Refusal> {
-    match log.view.apply_directory(log.view.index + 1, &command(operation, stream)) {
+fn apply(log: &mut Log, operation: u128, command: Command) -> Result<Uuid, Refusal> {
+    match log.view.apply(log.view.index + 1, &[proposal(operation, command)]).remove(0) {
         Outcome::Done(Done::StreamCreated { stream }) => Ok(stream),
         Outcome::Done(other) => panic!("{other:?}"),
         Outcome::Refused(refusal) => Err(refusal),
     }
 }
 
-fn queue(name: &str) -> NewStream {
-    NewStream::Queue(create(name, 2), QueueConfig::default())
+fn queue(name: &str) -> Command {
+    Command::CreateUnlabelledQueue(create(name, 2), QueueConfig::default())
 }
 
-fn groups(of: &str) -> NewStream {
-    NewStream::Groups { of: of.to_owned() }
+fn groups(of: &str) -> Command {
+    Command::CreateGroups { of: of.to_owned() }
 }
 
 #[test]
@@ -52,8 +49,8 @@ fn view_takes_layout_5_with_its_first_queue() {
     );
     let stream = log.view.stream_by_name("q").unwrap();
     assert_eq!((stream.kind, stream.role()), (StreamKind::Queue, StreamRole::Queue));
-    let bytes = postcard::to_allocvec(&command(0, groups("s"))).unwrap();
-    assert_eq!(bytes, [&[3, 16][..], &[0; 16], &[1, 1, b's']].concat());
+    let bytes = postcard::to_allocvec(&proposal(0, groups("s"))).unwrap();
+    assert_eq!(bytes, [&[0, 3, 16][..], &[0; 16], &[1, 1, b's']].concat());
 }
 
 #[test]

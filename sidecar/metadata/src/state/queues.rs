@@ -10,8 +10,6 @@ use palisade_engine::queue::QueueSettings;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::command::CreateStream;
-use super::id::OperationId;
 use super::refusal::Refusal;
 use crate::millis::millis;
 
@@ -97,23 +95,4 @@ impl QueueConfig {
         settings.check().map_err(|error| rule(&error))?;
         Ok(settings)
     }
-}
-
-/// Creates a stream that layout 2 lacks. Its outcome is recorded under its operation id.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Creation {
-    #[doc(hidden)]
-    pub operation: OperationId,
-    #[doc(hidden)]
-    pub stream: NewStream,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "internal to the sidecar")]
-pub enum NewStream {
-    Queue(CreateStream, QueueConfig),
-    /// The stream for the consumer groups of the named one, unless it exists.
-    Groups {
-        of: String,
-    },
 }

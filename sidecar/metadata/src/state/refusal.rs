@@ -79,7 +79,7 @@ pub enum Refusal {
     /// has no queue settings. Use the admin API.
     #[error("a queue must be created through the admin API")]
     QueueNotServed,
-    /// A version 1 log entry asked for more than one replica, which version 1 did not support.
+    /// No release proposes the command that gets this refusal.
     #[error("{replicas} replicas were requested, but metadata version 1 supports only 1")]
     ReplicasNotServed {
         /// The requested number of replicas.

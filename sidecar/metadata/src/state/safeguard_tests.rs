@@ -4,10 +4,9 @@ use uuid::Uuid;
 
 use super::apply_tests::{Log, alter, create, register};
 use super::{
-    Adoption, AlterStream, Command, CompactionConfig, Configuration, CreateStream, Creation,
-    DirectoryCommand, DirectoryHistory, Labelled, NewStream, NodeId, OperationId, Outcome,
-    PartitionId, PausedRetention, Policy, QueueConfig, Recovery, ReplicationChange,
-    SafeguardChange, SafeguardCommand, SetChange, SetStep, StreamChange, StreamSettings, View,
+    Adoption, AlterStream, Command, CompactionConfig, CreateStream, DirectoryHistory, Labelled,
+    NodeId, OperationId, Outcome, PartitionId, PausedRetention, Policy, Proposal, QueueConfig,
+    Recovery, ReplicationChange, SetChange, SetStep, StreamChange, StreamSettings, View,
 };
 
 /// A cluster with the nodes `a`, `b` and `c`, in layout 8 or 9.
@@ -19,33 +18,26 @@ impl Cluster {
         for (storage, name) in (0..).zip(["a", "b", "c"]) {
             let Command::RegisterNode(node) = register(name, 1, storage) else { unreachable!() };
             let history = DirectoryHistory::new(node.storage, 1);
-            cluster.apply(DirectoryCommand::RegisterOnHost(node, history, String::new()));
+            cluster.apply(Command::StartNode { node, history, host: Some(String::new()) });
         }
         if has_safeguards {
-            cluster.safeguard(SafeguardChange::Begin);
+            cluster.apply(Command::BeginSafeguards);
         }
         cluster
     }
 
-    fn apply(&mut self, command: DirectoryCommand) -> &'static str {
-        code_of(self.0.view.apply_directory(self.0.view.index + 1, &command))
-    }
-
-    fn safeguard(&mut self, change: SafeguardChange) -> &'static str {
-        let operation = OperationId::random();
-        self.apply(DirectoryCommand::Safeguard(SafeguardCommand { operation, change }))
+    fn apply(&mut self, command: Command) -> &'static str {
+        code_of(self.0.view.apply_next(command))
     }
 
     fn configure(&mut self, stream: StreamChange, is_compacted: bool) -> &'static str {
         let labels = CompactionConfig::default().to_labels().filter(|_| is_compacted).collect();
-        let operation = OperationId::random();
-        self.apply(DirectoryCommand::Configure(Configuration { operation, stream, labels }))
+        self.apply(Command::Configure { stream, labels })
     }
 
     fn create_queue(&mut self, name: &str, letters: &str) -> &'static str {
         let config = QueueConfig { dead_letter: Some(letters.to_owned()), ..Default::default() };
-        let stream = NewStream::Queue(create(name, 1), config);
-        self.apply(DirectoryCommand::Create(Creation { operation: OperationId::random(), stream }))
+        self.apply(Command::CreateUnlabelledQueue(create(name, 1), config))
     }
 
     fn first_partition(&self, stream: &str) -> PartitionId {
@@ -61,7 +53,7 @@ impl Cluster {
         let [first, second] = pair.descriptor.replica_set[..] else { unreachable!() };
         let step = SetStep::FallBack((vec![first], 1));
         let change = SetChange { partition: id, expected_epoch: pair.epoch, step };
-        self.apply(DirectoryCommand::Reconcile(vec![change]));
+        self.apply(Command::Reconcile(vec![change]));
         (id, second.0)
     }
 }
@@ -77,15 +69,15 @@ fn code_of(outcome: Outcome) -> &'static str {
 fn view_takes_layout_9_and_keeps_the_time_of_the_last_backup() {
     let mut cluster = Cluster::new(false);
 
-    cluster.safeguard(SafeguardChange::RecordBackup { began_ms: 7 });
+    cluster.apply(Command::RecordBackup { began_ms: 7 });
 
     let encoded = cluster.0.view.encode();
     assert_eq!((encoded[0], &encoded[encoded.len() - 2..]), (9, &[1, 7][..]));
     assert_eq!(View::decode(&encoded).unwrap(), cluster.0.view);
-    let change = SafeguardChange::RecordBackup { began_ms: 7 };
-    let command = SafeguardCommand { operation: OperationId(Uuid::nil()), change };
-    let bytes = postcard::to_allocvec(&DirectoryCommand::Safeguard(command)).unwrap();
-    assert_eq!(bytes, [&[8, 16][..], &[0; 16], &[1, 7]].concat());
+    let command = Command::RecordBackup { began_ms: 7 };
+    let bytes =
+        postcard::to_allocvec(&Proposal { operation: OperationId(Uuid::nil()), command }).unwrap();
+    assert_eq!(bytes, [&[0, 8, 16][..], &[0; 16], &[1, 7]].concat());
 }
 
 #[test]
@@ -167,7 +159,7 @@ fn adopted_stream_has_no_owner_until_its_replicas_have_reported() {
             replicas,
             is_restoring: false,
         };
-        cluster.safeguard(SafeguardChange::Adopt(adoption))
+        cluster.apply(Command::Adopt(adoption))
     };
 
     assert_eq!(adopt(7, "s", vec![(NodeId(1), vec![1])]), "bad_change");
@@ -189,13 +181,13 @@ fn adopted_stream_gets_the_default_replicas_and_policy_once_that_layout_is_in_fo
         let uuid = Uuid::from_u128(uuid);
         let replicas = vec![(NodeId(1), vec![0])];
         let adoption = Adoption { uuid, name: uuid.to_string(), replicas, is_restoring };
-        assert_eq!(cluster.safeguard(SafeguardChange::Adopt(adoption)), "done");
+        assert_eq!(cluster.apply(Command::Adopt(adoption)), "done");
         let stream = cluster.0.view.stream(uuid).unwrap();
         (stream.replicas, stream.ack_quorum, stream.policy)
     };
 
     assert_eq!(adopt(&mut cluster, 7, false), (1, 1, Policy::ServeSettled));
-    cluster.safeguard(SafeguardChange::BeginDefaults);
+    cluster.apply(Command::BeginDefaults);
 
     assert_eq!(adopt(&mut cluster, 8, false), (3, 2, Policy::SelfElect));
     assert_eq!(adopt(&mut cluster, 9, true), (1, 1, Policy::ServeSettled));
@@ -206,19 +198,16 @@ fn coordinators_need_the_current_incarnation_of_every_node_to_be_new() {
     let mut cluster = Cluster::new(true);
     let nodes = Vec::from_iter(cluster.0.view.nodes().map(|node| (node.id, node.incarnation)));
     let note = |cluster: &mut Cluster, (node, incarnation)| {
-        cluster.apply(DirectoryCommand::NoteVersion { node, incarnation, version: 17 })
+        cluster.apply(Command::NoteVersion { node, incarnation, version: 17 })
     };
     nodes.iter().for_each(|run| _ = note(&mut cluster, *run));
     let Command::RegisterNode(restarted) = register("c", 2, 2) else { unreachable!() };
     cluster.0.done(Command::RegisterNode(restarted));
 
     note(&mut cluster, nodes[2]);
-    assert_eq!(cluster.safeguard(SafeguardChange::CreateCoordinators), "node_too_old");
+    assert_eq!(cluster.apply(Command::CreateCoordinators), "node_too_old");
     note(&mut cluster, (nodes[2].0, 2));
-    assert_eq!(
-        [(); 2].map(|()| cluster.safeguard(SafeguardChange::CreateCoordinators)),
-        ["done"; 2]
-    );
+    assert_eq!([(); 2].map(|()| cluster.apply(Command::CreateCoordinators)), ["done"; 2]);
 
     let view = &cluster.0.view;
     let stream = view.stream_by_name(super::TRANSACTIONS_STREAM).unwrap();
@@ -237,13 +226,13 @@ fn ordinary_stream_with_the_name_of_the_coordinators_stays_what_it_is() {
     for (node, incarnation) in
         Vec::from_iter(cluster.0.view.nodes().map(|it| (it.id, it.incarnation)))
     {
-        cluster.apply(DirectoryCommand::NoteVersion { node, incarnation, version: 17 });
+        cluster.apply(Command::NoteVersion { node, incarnation, version: 17 });
     }
     cluster.0.done(Command::CreateStream(create(super::TRANSACTIONS_STREAM, 1)));
 
-    assert_eq!(cluster.safeguard(SafeguardChange::CreateCoordinators), "stream_exists");
+    assert_eq!(cluster.apply(Command::CreateCoordinators), "stream_exists");
 
     let stream = cluster.first_partition(super::TRANSACTIONS_STREAM).stream;
     cluster.0.done(Command::DeleteStream { stream, expected_version: None });
-    assert_eq!(cluster.safeguard(SafeguardChange::CreateCoordinators), "done");
+    assert_eq!(cluster.apply(Command::CreateCoordinators), "done");
 }

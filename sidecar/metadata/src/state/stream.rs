@@ -2,12 +2,12 @@
 
 use std::collections::VecDeque;
 use std::fmt;
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::id::{Epoch, NodeId, StorageId};
+use super::partitions::Partitions;
 use super::queues::{KAFKA_GROUPS_STREAM, StreamRole};
 
 /// The number of elections kept in a partition's history.
@@ -71,7 +71,7 @@ pub struct Stream {
     /// The log index at which the stream was created.
     pub created_index: u64,
     /// The partitions, by index.
-    pub partitions: Vec<Arc<Partition>>,
+    pub partitions: Partitions,
 }
 
 impl Stream {

@@ -5,9 +5,8 @@ use proptest::prelude::{prop, prop_assert_eq, proptest};
 use super::*;
 use crate::state::apply_tests::{Log, create, register};
 use crate::state::{
-    Adoption, Command, Creation, DirectoryCommand, GrowStream, NewStream, OperationId, Outcome,
-    PartitionId, Proposal, Recovery, RegisterNode, SafeguardChange, SafeguardCommand, StreamRole,
-    TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM,
+    Adoption, Command, GrowStream, OperationId, Outcome, PartitionId, Proposal, Recovery,
+    RegisterNode, StreamRole, TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM,
 };
 
 const A: NodeId = NodeId(1);
@@ -21,7 +20,7 @@ impl Recovered {
         let mut cluster = Recovered(Log::formed());
         for (node, name) in [(A, "a"), (B, "b")] {
             cluster.0.done(register(name, 1, node.0.into()));
-            cluster.apply(DirectoryCommand::NoteVersion { node, incarnation: 1, version: 18 });
+            cluster.apply(Command::NoteVersion { node, incarnation: 1, version: 18 });
         }
         cluster.0.create("s", 1);
         let index = cluster.0.view.index + 1;
@@ -29,25 +28,20 @@ impl Recovered {
         cluster
     }
 
-    fn apply(&mut self, command: DirectoryCommand) -> &'static str {
-        code_of(self.0.view.apply_directory(self.0.view.index + 1, &command))
-    }
-
-    fn safeguard(&mut self, change: SafeguardChange) -> &'static str {
-        let operation = OperationId::random();
-        self.apply(DirectoryCommand::Safeguard(SafeguardCommand { operation, change }))
+    fn apply(&mut self, command: Command) -> &'static str {
+        code_of(self.0.view.apply_next(command))
     }
 
     fn report(&mut self, node: NodeId, streams: &[HeldStream]) {
         for part in Inventory::parts(streams) {
             if let Some(part) = self.0.view.unclaimed().news_in(&self.0.view, node, part) {
-                self.apply(DirectoryCommand::TakeInventory { node, incarnation: 1, part });
+                self.apply(Command::TakeInventory { node, incarnation: 1, part });
             }
         }
     }
 
     fn adopt(&mut self, held: &HeldStream, node: NodeId) -> &'static str {
-        self.safeguard(SafeguardChange::Adopt(Adoption {
+        self.apply(Command::Adopt(Adoption {
             uuid: held.uuid,
             name: held.name.clone(),
             replicas: vec![(node, vec![held.index_last])],
@@ -75,14 +69,11 @@ impl Recovered {
         let view = &self.0.view;
         let stream = view.stream_by_name("s").unwrap().uuid;
         let grow = GrowStream { stream, expected_version: None, partitions: 9 };
-        let stream = NewStream::Groups { of: "s".into() };
-        let groups =
-            DirectoryCommand::Create(Creation { operation: OperationId::random(), stream });
         [
             view.dry_run(&Command::CreateStream(create("late", 1))),
             view.dry_run(&Command::GrowStream(grow)),
-            view.clone().apply_directory(view.index + 1, &groups),
-            view.dry_run_safeguard(&SafeguardChange::CreateCoordinators),
+            view.dry_run(&Command::CreateGroups { of: "s".into() }),
+            view.dry_run(&Command::CreateCoordinators),
         ]
         .map(code_of)
     }

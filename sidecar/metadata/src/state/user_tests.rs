@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::apply_tests::{Log, register};
-use super::{DirectoryCommand, OperationId, Outcome, Recovery, Refusal, UserCommand, View};
+use super::{Command, Outcome, Recovery, Refusal, View};
 use crate::security::{Rights, User, UserChange};
 use crate::wire::users::{TableVersion, UserOffer, UserTable};
 
@@ -18,8 +18,7 @@ fn cluster() -> View {
 }
 
 fn change(view: &mut View, change: UserChange) -> Result<(), Refusal> {
-    let command = UserCommand { operation: OperationId::random(), change };
-    match view.apply_directory(view.index + 1, &DirectoryCommand::ChangeUser(command)) {
+    match view.apply_next(Command::ChangeUser(change)) {
         Outcome::Done(_) => Ok(()),
         Outcome::Refused(refusal) => Err(refusal),
     }
@@ -48,8 +47,8 @@ fn recovered(view: &View) -> View {
 }
 
 fn offer(view: &mut View, node: &str, offer: UserOffer) {
-    let command = DirectoryCommand::OfferUsers { node: node.to_owned(), offer };
-    view.apply_directory(view.index + 1, &command);
+    let command = Command::OfferUsers { node: node.to_owned(), offer };
+    view.apply_next(command);
 }
 
 fn offer_all(view: &mut View, node: &str, table: &UserTable) {

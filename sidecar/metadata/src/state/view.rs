@@ -9,11 +9,6 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::apply::Recovery;
-use super::codec::{
-    self, CONFIGURATION_LAYOUT, DEFAULTS_LAYOUT, DIRECTORIES_LAYOUT, DecodeError, LABELS_LAYOUT,
-    QUEUES_LAYOUT, REPLICATION_LAYOUT, SAFEGUARDS_LAYOUT, STATE_VERSION, TRANSACTIONS_LAYOUT,
-    USERS_LAYOUT,
-};
 use super::copies::ReplicaFault;
 use super::deleted_users::DeletedUsers;
 use super::directories::Directories;
@@ -28,7 +23,6 @@ use super::replication::Declarations;
 use super::safeguards::Safeguards;
 use super::setting::{NEVER, OWNERS_RETURN, REPLACE_AFTER, REPLICAS_REPLACE, RETURN_AFTER};
 use super::shared_map::SharedMap;
-use super::spare_streams::SpareStreams;
 use super::stream::{Descriptor, LogPoint, Partition, Policy, ReplicaSet, Stream, StreamSettings};
 use super::transactions::NodeVersions;
 use super::unclaimed::Unclaimed;
@@ -100,8 +94,6 @@ pub struct View {
     pub(super) unclaimed: Unclaimed,
     #[serde(skip)]
     pub(super) derived: Derived,
-    #[serde(skip)]
-    pub(super) spare_streams: SpareStreams,
 }
 
 /// Indexes over the stored fields. They are rebuilt after loading and never stored.
@@ -151,64 +143,6 @@ pub struct GrantView {
 }
 
 impl View {
-    /// Encodes the stored part, for a snapshot.
-    #[must_use]
-    pub fn encode(&self) -> Vec<u8> {
-        match self.layout() {
-            STATE_VERSION => codec::encode(self),
-            DIRECTORIES_LAYOUT => codec::encode_as(DIRECTORIES_LAYOUT, &(self, &self.directories)),
-            LABELS_LAYOUT => {
-                codec::encode_as(LABELS_LAYOUT, &(self, &self.directories, &self.labels))
-            }
-            QUEUES_LAYOUT => codec::encode_as(
-                QUEUES_LAYOUT,
-                &(self, &self.directories, &self.labels, &self.queues),
-            ),
-            layout => {
-                let tables = (&self.directories, &self.labels, &self.queues, &self.users);
-                match (&self.declarations, &self.safeguards) {
-                    (Some(declarations), Some(safeguards))
-                        if let Some(versions) = &self.versions =>
-                    {
-                        let earlier = (self, tables, declarations, safeguards, versions);
-                        match layout {
-                            DEFAULTS_LAYOUT => {
-                                let users = (&self.paused_users, &self.deleted_users);
-                                codec::encode_as(layout, &(earlier, users, &self.unclaimed))
-                            }
-                            _ => codec::encode_as(layout, &earlier),
-                        }
-                    }
-                    (Some(declarations), Some(safeguards)) => {
-                        codec::encode_as(layout, &(self, tables, declarations, safeguards))
-                    }
-                    (Some(declarations), None) => {
-                        codec::encode_as(layout, &(self, tables, declarations))
-                    }
-                    (None, _) => codec::encode_as(layout, &(self, tables)),
-                }
-            }
-        }
-    }
-
-    /// Returns the oldest layout that can hold this view. Every voter must support it, and may be
-    /// too old for a later one.
-    #[doc(hidden)]
-    pub fn layout(&self) -> u8 {
-        match (self.labels.is_some(), self.directories.is_empty()) {
-            _ if self.log_layout == Some(DEFAULTS_LAYOUT) => DEFAULTS_LAYOUT,
-            _ if self.versions.is_some() => TRANSACTIONS_LAYOUT,
-            _ if self.safeguards.is_some() => SAFEGUARDS_LAYOUT,
-            _ if self.is_reconciled() => REPLICATION_LAYOUT,
-            _ if let Some(layout) = self.log_layout => layout,
-            _ if self.users.is_some() => USERS_LAYOUT,
-            _ if self.queues.is_some() => QUEUES_LAYOUT,
-            (true, _) => LABELS_LAYOUT,
-            (false, false) => DIRECTORIES_LAYOUT,
-            (false, true) => STATE_VERSION,
-        }
-    }
-
     /// Returns the labels of a node or a stream, if it has any.
     #[doc(hidden)]
     pub fn labels(&self, labelled: Labelled) -> Option<&BTreeMap<String, String>> {
@@ -223,78 +157,6 @@ impl View {
     #[doc(hidden)]
     pub fn queue_config(&self, stream: Uuid) -> Option<&QueueConfig> {
         self.queues.as_ref()?.get(&stream).map(Arc::as_ref)
-    }
-
-    /// Decodes the output of [`View::encode`] and rebuilds the indexes.
-    ///
-    /// # Errors
-    ///
-    /// [`DecodeError`] if the bytes are not a view in a supported version.
-    pub fn decode(bytes: &[u8]) -> Result<View, DecodeError> {
-        let mut view: View = match bytes.split_first() {
-            Some((&layout @ (TRANSACTIONS_LAYOUT | DEFAULTS_LAYOUT), rest)) => {
-                let (earlier, (paused_users, deleted_users), unclaimed) = match layout {
-                    DEFAULTS_LAYOUT => codec::take(rest)?,
-                    _ => {
-                        (codec::take(rest)?, (None, DeletedUsers::default()), Unclaimed::default())
-                    }
-                };
-                let (view, tables, declarations, safeguards, versions) = earlier;
-                let (directories, labels, queues, users) = tables;
-                View {
-                    directories,
-                    labels,
-                    queues,
-                    users,
-                    declarations: Some(declarations),
-                    safeguards: Some(safeguards),
-                    versions: Some(versions),
-                    paused_users,
-                    deleted_users,
-                    unclaimed,
-                    log_layout: (layout > TRANSACTIONS_LAYOUT).then_some(layout),
-                    ..view
-                }
-            }
-            Some((&SAFEGUARDS_LAYOUT, rest)) => {
-                let (view, (directories, labels, queues, users), declarations, safeguards) =
-                    codec::take(rest)?;
-                let declarations = Some(declarations);
-                let safeguards = Some(safeguards);
-                View { directories, labels, queues, users, declarations, safeguards, ..view }
-            }
-            Some((&REPLICATION_LAYOUT, rest)) => {
-                let (view, directories, labels, queues, users, declarations) = codec::take(rest)?;
-                View {
-                    directories,
-                    labels,
-                    queues,
-                    users,
-                    declarations: Some(declarations),
-                    ..view
-                }
-            }
-            Some((&layout @ (USERS_LAYOUT | CONFIGURATION_LAYOUT), rest)) => {
-                let (view, directories, labels, queues, users) = codec::take(rest)?;
-                let log_layout = (layout > USERS_LAYOUT).then_some(layout);
-                View { directories, labels, queues, users, log_layout, ..view }
-            }
-            Some((&QUEUES_LAYOUT, rest)) => {
-                let (view, directories, labels, queues) = codec::take(rest)?;
-                View { directories, labels, queues, ..view }
-            }
-            Some((&LABELS_LAYOUT, rest)) => {
-                let (view, directories, labels) = codec::take(rest)?;
-                View { directories, labels, ..view }
-            }
-            Some((&DIRECTORIES_LAYOUT, rest)) => {
-                let (view, directories) = codec::take(rest)?;
-                View { directories, ..view }
-            }
-            _ => codec::decode::<View, super::version1::View>(bytes)?,
-        };
-        view.derive();
-        Ok(view)
     }
 
     /// Returns the storage id of a voter, once the cluster is formed.

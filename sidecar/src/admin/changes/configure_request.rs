@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use palisade_sidecar_metadata::state::{
-    Command, CompactionConfig, Configuration, OperationId, REPLICAS_TARGET_LABEL, Refusal,
-    ReplicationChange, StreamChange, View,
+    Command, CompactionConfig, OperationId, REPLICAS_TARGET_LABEL, Refusal, ReplicationChange,
+    StreamChange, View,
 };
 use serde::{Deserialize, Serialize};
 
@@ -76,11 +76,7 @@ impl ConfigureRequest {
     }
 
     /// Combines `command`, the translation of `change`, with the rest of the request.
-    pub(crate) fn configuration(
-        self,
-        operation: OperationId,
-        command: Command,
-    ) -> Result<Configuration, Refusal> {
+    pub(crate) fn configuration(self, command: Command) -> Result<Command, Refusal> {
         let ConfigureRequest { replicas, ack_quorum, min_replicas, .. } = self;
         let stream = match command {
             Command::CreateStream(create) if replicas.or(ack_quorum).is_none() => {
@@ -103,8 +99,7 @@ impl ConfigureRequest {
             }
         };
         let compaction = self.compaction.into_iter().flat_map(CompactionConfig::to_labels);
-        Ok(Configuration {
-            operation,
+        Ok(Command::Configure {
             stream,
             labels: self.labels.into_iter().chain(compaction).collect(),
         })

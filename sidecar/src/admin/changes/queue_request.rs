@@ -1,7 +1,7 @@
 //! The request that creates a queue.
 
 use palisade_sidecar_metadata::state::{
-    Command, KAFKA_GROUPS_STREAM, QueueConfig, Refusal, SafeguardChange, StreamKind, View,
+    Command, KAFKA_GROUPS_STREAM, QueueConfig, Refusal, StreamKind, View,
 };
 use serde::{Deserialize, Serialize};
 
@@ -27,7 +27,7 @@ impl CreateQueueRequest {
         CreateQueueRequest { stream, config }
     }
 
-    pub(crate) fn creation(mut self, view: &View) -> Result<SafeguardChange, Refusal> {
+    pub(crate) fn creation(mut self, view: &View) -> Result<Command, Refusal> {
         let names = [Some(self.stream.name.as_str()), self.config.dead_letter.as_deref()];
         if names.contains(&Some(KAFKA_GROUPS_STREAM)) {
             let rule = format!("{KAFKA_GROUPS_STREAM} is reserved for the groups of Kafka clients");
@@ -37,7 +37,7 @@ impl CreateQueueRequest {
         let labels = self.stream.fill_in(view, false);
         match AdminChange::CreateStream(self.stream).command(view)? {
             Command::CreateStream(create) => {
-                Ok(SafeguardChange::CreateQueue { create, config: self.config, labels })
+                Ok(Command::CreateQueue { create, config: self.config, labels })
             }
             other => unreachable!("a creation was translated to {other:?}"),
         }

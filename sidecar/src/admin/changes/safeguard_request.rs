@@ -1,11 +1,39 @@
-//! The request for a command of metadata layout 9. It has no stable API.
+//! The changes that only Palisade's own tools request. They have no stable API.
 
-use palisade_sidecar_metadata::state::{Command, OperationId, SafeguardChange};
+use palisade_sidecar_metadata::state::{
+    Adoption, Command, CreateStream, Epoch, NodeId, OperationId, PartitionId, QueueConfig,
+};
 use serde::{Deserialize, Serialize};
 
 use super::queue_request::CreateQueueRequest;
 
 pub(crate) const SAFEGUARDS_PATH: &str = "/v1/safeguards";
+
+/// The JSON of each [`Command`] that the route takes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[doc(hidden)]
+pub enum ToolChange {
+    RecordBackup { began_ms: u64 },
+    Adopt(Adoption),
+    AcceptLoss { partition: PartitionId, expected_epoch: Epoch, replica: NodeId },
+    CreateQueue { create: CreateStream, config: QueueConfig, labels: Vec<(String, Option<String>)> },
+}
+
+impl From<ToolChange> for Command {
+    fn from(change: ToolChange) -> Command {
+        match change {
+            ToolChange::RecordBackup { began_ms } => Command::RecordBackup { began_ms },
+            ToolChange::Adopt(adoption) => Command::Adopt(adoption),
+            ToolChange::AcceptLoss { partition, expected_epoch, replica } => {
+                Command::AcceptLossOfFormer { partition, expected_epoch, replica }
+            }
+            ToolChange::CreateQueue { create, config, labels } => {
+                Command::CreateQueue { create, config, labels }
+            }
+        }
+    }
+}
 
 /// The body of `POST /v1/safeguards`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -13,7 +41,7 @@ pub(crate) const SAFEGUARDS_PATH: &str = "/v1/safeguards";
 #[non_exhaustive]
 #[doc(hidden)]
 pub struct SafeguardRequest {
-    pub change: SafeguardChange,
+    pub change: ToolChange,
     #[serde(default)]
     pub dry_run: bool,
     #[serde(default)]
@@ -22,7 +50,7 @@ pub struct SafeguardRequest {
 
 impl SafeguardRequest {
     #[must_use]
-    pub fn new(change: SafeguardChange) -> SafeguardRequest {
+    pub fn new(change: ToolChange) -> SafeguardRequest {
         SafeguardRequest { change, dry_run: false, operation_id: None }
     }
 
@@ -36,6 +64,6 @@ impl SafeguardRequest {
             unreachable!("this request creates a stream")
         };
         let config = request.config.clone();
-        SafeguardRequest::new(SafeguardChange::CreateQueue { create, config, labels })
+        SafeguardRequest::new(ToolChange::CreateQueue { create, config, labels })
     }
 }

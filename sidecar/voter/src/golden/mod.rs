@@ -19,7 +19,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::raft::stored::{self, Stored};
 use crate::raft::{self, RaftId, TypeConfig};
 
 fn golden(name: &str) -> Vec<u8> {
@@ -99,9 +98,10 @@ impl Sample {
         assert_eq!(sent, self.bytes, "{}", self.json);
     }
 
-    /// A later build may write a newer layout, so only reading is checked.
-    fn check_stored<T: Stored>(&self) {
-        self.expect(stored::decode::<T>(&self.bytes));
+    /// A leader sends a log entry on in the bytes that it has read.
+    fn check_stored<T: Serialize + DeserializeOwned>(&self) {
+        let value = self.expect(state::decode::<T>(&self.bytes));
+        assert_eq!(state::encode(&value), self.bytes, "{}", self.json);
     }
 }
 
@@ -248,9 +248,9 @@ fn a_log_of_version_2_leads_from_one_snapshot_to_the_next() {
     let mut last = None;
     while let Some((length, entries)) = rest.split_first_chunk() {
         let (entry, behind) = entries.split_at(u32::from_le_bytes(*length) as usize);
-        let entry: Entry<TypeConfig> = stored::decode(entry).unwrap();
+        let entry: Entry<TypeConfig> = state::decode(entry).unwrap();
         let EntryPayload::Normal(change) = &entry.payload else { panic!("{entry:?}") };
-        view.apply_any(entry.log_id.index, &change.proposals);
+        view.apply(entry.log_id.index, &change.proposals);
         (rest, last) = (behind, Some(entry.log_id));
     }
 

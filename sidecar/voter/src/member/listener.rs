@@ -189,24 +189,19 @@ async fn answer_to(voter: &Arc<VoterContext>, caller: &Caller, request: Request)
         Request::Vote(rpc) => Response::Vote(voter.node.raft().vote(rpc).await),
         Request::Snapshot(rpc) => Response::Snapshot(voter.node.raft().install_snapshot(rpc).await),
         Request::Propose { proposal, deadline_ms } => {
-            let deadline = Duration::from_millis(deadline_ms);
-            Response::Propose(voter.propose_forwarded(proposal.into(), deadline).await)
+            voter.propose_forwarded(proposal, deadline_ms).await
         }
         Request::Create { creation, deadline_ms } => {
-            let deadline = Duration::from_millis(deadline_ms);
-            Response::Propose(voter.propose_forwarded(creation.into(), deadline).await)
+            voter.propose_forwarded(creation.into(), deadline_ms).await
         }
         Request::ChangeUser { command, deadline_ms } => {
-            let deadline = Duration::from_millis(deadline_ms);
-            Response::Propose(voter.propose_forwarded(command.into(), deadline).await)
+            voter.propose_forwarded(command.into(), deadline_ms).await
         }
         Request::Configure { configuration, deadline_ms } => {
-            let deadline = Duration::from_millis(deadline_ms);
-            Response::Propose(voter.propose_forwarded(configuration.into(), deadline).await)
+            voter.propose_forwarded(configuration.into(), deadline_ms).await
         }
         Request::Safeguard { command, deadline_ms } => {
-            let deadline = Duration::from_millis(deadline_ms);
-            Response::Propose(voter.propose_forwarded(command.into(), deadline).await)
+            voter.propose_forwarded(command.into(), deadline_ms).await
         }
         Request::Ping(report) => {
             voter.note_report(&report);

@@ -10,10 +10,7 @@ use futures_util::future::BoxFuture;
 use palisade_sidecar_metadata::host::net::Listener;
 use palisade_sidecar_metadata::net::ports::Ports;
 use palisade_sidecar_metadata::security::Security;
-use palisade_sidecar_metadata::state::{
-    AnyProposal, Command, Configuration, Creation, DirectoryCommand, NodeId, OperationId, Outcome,
-    Proposal, SafeguardCommand, UserCommand, View,
-};
+use palisade_sidecar_metadata::state::{Command, NodeId, OperationId, Outcome, Proposal, View};
 use palisade_sidecar_metadata::status::{
     Answer, Confirmed, DataLoad, NotLeading, QuorumStatus, VoterHint, VoterRequest,
 };
@@ -197,29 +194,7 @@ impl MetadataRole {
         deadline: Duration,
     ) -> Answer {
         let proposal = Proposal { operation: OperationId::random(), command };
-        self.voter.propose_in(term, proposal.into(), deadline).await
-    }
-
-    /// Proposes a command without an operation id as the leader of `term`.
-    pub(crate) async fn propose_directory_in(
-        &self,
-        term: u64,
-        command: DirectoryCommand,
-        deadline: Duration,
-    ) -> Answer {
-        self.voter.propose_in(term, AnyProposal::Directory(command), deadline).await
-    }
-
-    /// Creates a queue or the stream for consumer groups. See [`propose_as`](Self::propose_as).
-    #[doc(hidden)]
-    pub async fn propose_creation(&self, creation: Creation, deadline: Duration) -> Answer {
-        self.voter.propose_creation(creation, deadline).await
-    }
-
-    /// Proposes a command of metadata layout 9. See [`propose_as`](Self::propose_as).
-    #[doc(hidden)]
-    pub async fn propose_safeguard(&self, command: SafeguardCommand, deadline: Duration) -> Answer {
-        self.voter.propose_safeguard(command, deadline).await
+        self.voter.propose_in(term, proposal, deadline).await
     }
 
     /// Returns the newest metadata layout that every voter and learner can read. An unreachable
@@ -329,20 +304,6 @@ impl MetadataRole {
     #[must_use]
     pub fn ports(&self) -> &Ports {
         &self.voter.ports
-    }
-
-    #[doc(hidden)]
-    pub async fn propose_configuration(
-        &self,
-        configuration: Configuration,
-        deadline: Duration,
-    ) -> Answer {
-        self.voter.propose_configuration(configuration, deadline).await
-    }
-
-    #[doc(hidden)]
-    pub async fn propose_user(&self, command: UserCommand, deadline: Duration) -> Answer {
-        self.voter.propose_user(command, deadline).await
     }
 
     /// Takes the receivers of the nodes' connections, with and without TLS.

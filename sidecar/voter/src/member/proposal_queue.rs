@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use palisade_sidecar_metadata::state::{AnyProposal, Outcome};
+use palisade_sidecar_metadata::state::{Outcome, Proposal};
 use palisade_sidecar_metadata::status::percent;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
@@ -20,7 +20,7 @@ pub(crate) type Reply = oneshot::Sender<(u64, Outcome)>;
 
 #[derive(Debug)]
 struct Queued {
-    proposal: AnyProposal,
+    proposal: Proposal,
     bytes: usize,
     reply: Reply,
 }
@@ -53,7 +53,7 @@ impl ProposalQueue {
     /// unless it is already part of an entry.
     pub(crate) fn push(
         &self,
-        proposal: AnyProposal,
+        proposal: Proposal,
         bytes: usize,
     ) -> Result<oneshot::Receiver<(u64, Outcome)>, PushError> {
         let (reply, replied) = oneshot::channel();
@@ -80,7 +80,7 @@ impl ProposalQueue {
 impl ProposalBatches {
     /// Waits for the proposals of the next entry, and returns them with their replies in the same
     /// order. The batch is never empty. Returns `None` when the queue is closed.
-    pub(crate) async fn next_batch(&mut self) -> Option<(Vec<AnyProposal>, Vec<Reply>)> {
+    pub(crate) async fn next_batch(&mut self) -> Option<(Vec<Proposal>, Vec<Reply>)> {
         let mut proposals = Vec::new();
         let mut replies = Vec::new();
         let mut bytes = 0;
@@ -109,12 +109,12 @@ impl ProposalBatches {
 
 #[cfg(test)]
 mod tests {
-    use palisade_sidecar_metadata::state::{Command, OperationId, Proposal};
+    use palisade_sidecar_metadata::state::{Command, OperationId};
 
     use super::*;
 
-    fn noop() -> AnyProposal {
-        Proposal { operation: OperationId(uuid::Uuid::nil()), command: Command::Noop }.into()
+    fn noop() -> Proposal {
+        Proposal { operation: OperationId(uuid::Uuid::nil()), command: Command::Noop }
     }
 
     #[tokio::test]

@@ -8,9 +8,7 @@ use futures_util::future::BoxFuture;
 use openraft::ServerState;
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::state::{
-    AnyProposal, Command, Configuration, Creation, DEFAULTS_LAYOUT, DirectoryCommand, OperationId,
-    Outcome, Proposal, QUEUES_LAYOUT, Refusal, SafeguardChange, SafeguardCommand, UserCommand,
-    View, encode,
+    Command, NEWEST_LAYOUT, OperationId, Outcome, Proposal, Refusal, View, encode,
 };
 use palisade_sidecar_metadata::status::{Answer, VoterChange, VoterRequest};
 use tokio::task::JoinSet;
@@ -40,11 +38,7 @@ pub(crate) enum Attempt {
 /// A request that only the leader can carry out.
 #[derive(Debug)]
 pub(crate) enum LeaderRequest {
-    Proposal { proposal: Proposal, bytes: usize },
-    Creation { creation: Creation, bytes: usize },
-    Configuration { configuration: Configuration, bytes: usize },
-    User { command: Box<UserCommand>, bytes: usize },
-    Safeguard { command: SafeguardCommand, bytes: usize },
+    Proposal { proposal: Box<Proposal>, bytes: usize },
     Voters(VoterRequest),
 }
 
@@ -52,10 +46,6 @@ impl LeaderRequest {
     fn operation(&self) -> OperationId {
         match self {
             LeaderRequest::Proposal { proposal, .. } => proposal.operation,
-            LeaderRequest::Creation { creation, .. } => creation.operation,
-            LeaderRequest::Configuration { configuration, .. } => configuration.operation,
-            LeaderRequest::User { command, .. } => command.operation,
-            LeaderRequest::Safeguard { command, .. } => command.operation,
             LeaderRequest::Voters(request) => request.operation,
         }
     }
@@ -64,10 +54,6 @@ impl LeaderRequest {
     fn repeats_safely(&self) -> bool {
         match self {
             LeaderRequest::Proposal { proposal, .. } => proposal.repeats_safely(),
-            LeaderRequest::Creation { .. }
-            | LeaderRequest::Configuration { .. }
-            | LeaderRequest::Safeguard { .. }
-            | LeaderRequest::User { .. } => true,
             // A membership change that is already in effect is not applied again.
             LeaderRequest::Voters(_) => true,
         }
@@ -93,21 +79,7 @@ impl LeaderRequest {
 
     fn forwarded(&self, deadline_ms: u64) -> Request {
         match self {
-            LeaderRequest::Proposal { proposal, .. } => {
-                Request::Propose { proposal: proposal.clone(), deadline_ms }
-            }
-            LeaderRequest::Creation { creation, .. } => {
-                Request::Create { creation: creation.clone(), deadline_ms }
-            }
-            LeaderRequest::Configuration { configuration, .. } => {
-                Request::Configure { configuration: configuration.clone(), deadline_ms }
-            }
-            LeaderRequest::User { command, .. } => {
-                Request::ChangeUser { command: UserCommand::clone(command), deadline_ms }
-            }
-            LeaderRequest::Safeguard { command, .. } => {
-                Request::Safeguard { command: command.clone(), deadline_ms }
-            }
+            LeaderRequest::Proposal { proposal, .. } => Request::propose(proposal, deadline_ms),
             LeaderRequest::Voters(request) => {
                 Request::ChangeVoters { request: request.clone(), deadline_ms }
             }
@@ -118,67 +90,22 @@ impl LeaderRequest {
 impl VoterContext {
     /// Proposes from any voter. See [`propose_as`](super::MetadataRole::propose_as).
     pub(crate) async fn propose(&self, proposal: Proposal, deadline: Duration) -> Answer {
-        match self.checked_size(&proposal) {
-            Ok(bytes) => self.submit(LeaderRequest::Proposal { proposal, bytes }, deadline).await,
-            Err(refused) => refused,
-        }
-    }
-
-    /// Proposes a creation from any voter, if every voter can read it.
-    pub(crate) async fn propose_creation(&self, creation: Creation, deadline: Duration) -> Answer {
-        match self.check_layout(QUEUES_LAYOUT).and_then(|()| self.checked_size(&creation)) {
-            Ok(bytes) => self.submit(LeaderRequest::Creation { creation, bytes }, deadline).await,
-            Err(refused) => refused,
-        }
-    }
-
-    /// Proposes a stream's configuration from any voter, if every voter can read it.
-    pub(crate) async fn propose_configuration(
-        &self,
-        configuration: Configuration,
-        deadline: Duration,
-    ) -> Answer {
-        match self
-            .check_layout(configuration.layout())
-            .and_then(|()| self.checked_size(&configuration))
-        {
-            Ok(bytes) => {
-                self.submit(LeaderRequest::Configuration { configuration, bytes }, deadline).await
-            }
-            Err(refused) => refused,
-        }
-    }
-
-    /// Proposes a change of a user from any voter, if every voter can read it.
-    pub(crate) async fn propose_user(&self, command: UserCommand, deadline: Duration) -> Answer {
-        let layout = command.change.layout();
-        // The leader puts the layout in force by itself, but a new cluster may not have it yet.
-        if layout == DEFAULTS_LAYOUT && self.node.view().layout() < layout {
-            let change = SafeguardChange::BeginDefaults;
-            let begin = SafeguardCommand { operation: command.operation, change };
-            match self.propose_safeguard(begin, deadline).await {
+        let layout = proposal.command.layout();
+        let bytes = match self.check_layout(layout).and_then(|()| self.checked_size(&proposal)) {
+            Ok(bytes) => bytes,
+            Err(refused) => return refused,
+        };
+        // The leader puts the newest layout in force by itself, but may not have done so yet.
+        if layout == NEWEST_LAYOUT && self.node.view().layout() < layout {
+            let begin = Proposal { operation: proposal.operation, command: Command::BeginDefaults };
+            let bytes = encode(&begin).len();
+            let begin = LeaderRequest::Proposal { proposal: Box::new(begin), bytes };
+            match self.submit(begin, deadline).await {
                 Answer::Admitted { .. } => {}
                 failed => return failed,
             }
         }
-        let command = Box::new(command);
-        match self.check_layout(layout).and_then(|()| self.checked_size(&command)) {
-            Ok(bytes) => self.submit(LeaderRequest::User { command, bytes }, deadline).await,
-            Err(refused) => refused,
-        }
-    }
-
-    /// Proposes a command of layout 9 or 10 from any voter, if every voter can read it.
-    pub(crate) async fn propose_safeguard(
-        &self,
-        command: SafeguardCommand,
-        deadline: Duration,
-    ) -> Answer {
-        match self.check_layout(command.change.layout()).and_then(|()| self.checked_size(&command))
-        {
-            Ok(bytes) => self.submit(LeaderRequest::Safeguard { command, bytes }, deadline).await,
-            Err(refused) => refused,
-        }
+        self.submit(LeaderRequest::Proposal { proposal: Box::new(proposal), bytes }, deadline).await
     }
 
     fn check_layout(&self, layout: u8) -> Result<(), Answer> {
@@ -254,41 +181,25 @@ impl VoterContext {
         match (route, asked) {
             (Route::To { name }, _) => self.forward(name, asked, until).await,
             (_, LeaderRequest::Proposal { proposal, bytes }) => {
-                self.propose_here(proposal.clone(), *bytes, until).await
-            }
-            (_, LeaderRequest::Creation { creation, bytes }) => {
-                self.propose_here(creation.clone(), *bytes, until).await
-            }
-            (_, LeaderRequest::Configuration { configuration, bytes }) => {
-                self.propose_here(configuration.clone(), *bytes, until).await
-            }
-            (_, LeaderRequest::User { command, bytes }) => {
-                self.propose_here(UserCommand::clone(command), *bytes, until).await
-            }
-            (_, LeaderRequest::Safeguard { command, bytes }) => {
-                self.propose_here(command.clone(), *bytes, until).await
+                self.propose_here(Proposal::clone(proposal), *bytes, until).await
             }
             (_, LeaderRequest::Voters(request)) => self.change_voters(request, until).await,
         }
     }
 
     /// Handles a proposal that another voter has forwarded. It is not forwarded again.
-    pub(crate) async fn propose_forwarded(
-        &self,
-        proposal: AnyProposal,
-        deadline: Duration,
-    ) -> ProposeAnswer {
-        let until = Instant::now() + deadline.min(DEADLINE_MAX);
-        let operation_id = operation_of(&proposal);
+    pub(crate) async fn propose_forwarded(&self, proposal: Proposal, deadline_ms: u64) -> Response {
+        let until = Instant::now() + Duration::from_millis(deadline_ms).min(DEADLINE_MAX);
+        let operation_id = proposal.operation;
         let bytes = encode(&proposal).len();
         if self.leading_term().is_none() {
-            return ProposeAnswer::NotLeading;
+            return Response::Propose(ProposeAnswer::NotLeading);
         }
-        match self.propose_here(proposal, bytes, until).await {
+        Response::Propose(match self.propose_here(proposal, bytes, until).await {
             Attempt::Answered(answer) => ProposeAnswer::Answered(answer),
             Attempt::NotLeading => ProposeAnswer::NotLeading,
             Attempt::Lost => ProposeAnswer::Answered(Answer::Unknown { operation_id }),
-        }
+        })
     }
 
     /// Gives the nodes that are up a moment to report their streams after a recovery. Half of the
@@ -324,10 +235,10 @@ impl VoterContext {
     pub(crate) async fn propose_in(
         &self,
         term: u64,
-        proposal: AnyProposal,
+        proposal: Proposal,
         deadline: Duration,
     ) -> Answer {
-        let operation_id = operation_of(&proposal);
+        let operation_id = proposal.operation;
         let bytes = match self.checked_size(&proposal) {
             Ok(bytes) => bytes,
             Err(refused) => return refused,
@@ -343,7 +254,7 @@ impl VoterContext {
     }
 
     /// Returns the encoded size of a proposal, or a refusal if it is too large.
-    fn checked_size(&self, proposal: &impl serde::Serialize) -> Result<usize, Answer> {
+    fn checked_size(&self, proposal: &Proposal) -> Result<usize, Answer> {
         let bytes = encode(proposal).len();
         if bytes <= COMMAND_BYTES_MAX {
             return Ok(bytes);
@@ -356,12 +267,11 @@ impl VoterContext {
     /// Queues a proposal on this voter and waits for its outcome.
     pub(crate) async fn propose_here(
         &self,
-        proposal: impl Into<AnyProposal>,
+        proposal: Proposal,
         bytes: usize,
         until: Instant,
     ) -> Attempt {
-        let proposal = proposal.into();
-        let operation_id = operation_of(&proposal);
+        let operation_id = proposal.operation;
         let answered = match self.proposals.push(proposal, bytes) {
             Ok(answered) => answered,
             Err(PushError::Full) => return Attempt::Answered(self.refuse(Refusal::Busy)),
@@ -398,19 +308,6 @@ impl VoterContext {
     }
 }
 
-/// Returns the operation id for an answer. Most directory commands have none, because they are
-/// never retried.
-fn operation_of(proposal: &AnyProposal) -> OperationId {
-    match proposal {
-        AnyProposal::Public(proposal) => proposal.operation,
-        AnyProposal::Directory(DirectoryCommand::Create(creation)) => creation.operation,
-        AnyProposal::Directory(DirectoryCommand::ChangeUser(command)) => command.operation,
-        AnyProposal::Directory(DirectoryCommand::Configure(change)) => change.operation,
-        AnyProposal::Directory(DirectoryCommand::Safeguard(command)) => command.operation,
-        AnyProposal::Directory(_) => OperationId(uuid::Uuid::nil()),
-    }
-}
-
 /// Turns queued proposals into log entries. Each entry costs every voter a durable write, so
 /// proposals gather until the previous entry has committed, unless that one was full.
 pub(crate) async fn run_proposer(voter: Arc<VoterContext>, mut batches: ProposalBatches) {
@@ -432,8 +329,8 @@ pub(crate) async fn run_proposer(voter: Arc<VoterContext>, mut batches: Proposal
     }
 }
 
-async fn commit(voter: &VoterContext, proposals: Vec<AnyProposal>, replies: Vec<Reply>) {
-    let changes = proposals.iter().filter(|proposal| proposal.is_change()).count();
+async fn commit(voter: &VoterContext, proposals: Vec<Proposal>, replies: Vec<Reply>) {
+    let changes = proposals.iter().filter(|proposal| proposal.command.is_change()).count();
     let written = tokio::select! {
         biased;
         written = voter.node.raft().client_write(Change { proposals }) => written,
@@ -476,7 +373,7 @@ mod tests {
     fn only_a_state_machine_refusal_is_conclusive_after_an_unknown_outcome() {
         let operation = OperationId::random();
         let proposal = Proposal { operation, command: Command::Noop };
-        let proposal = LeaderRequest::Proposal { proposal, bytes: 0 };
+        let proposal = LeaderRequest::Proposal { proposal: Box::new(proposal), bytes: 0 };
         let change = VoterChange::Remove { name: "v3".into(), force: false };
         let voters = LeaderRequest::Voters(VoterRequest { operation, change, dry_run: false });
         let refused = |reason, retry_ms| Answer::Refused {

@@ -6,8 +6,8 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use palisade_sidecar_metadata::state::{
-    AnyProposal, Command, Descriptor, Duty, GROUPS_SUFFIX, NodeId, OperationId, Partition, Policy,
-    Proposal, Stream, StreamRole, View,
+    Command, Descriptor, Duty, GROUPS_SUFFIX, NodeId, OperationId, Partition, Policy, Proposal,
+    Stream, StreamRole, View,
 };
 use uuid::Uuid;
 
@@ -116,11 +116,8 @@ fn can_elect(members: usize, ack_quorum: u8) -> bool {
 
 impl LoggedDeletion {
     /// Returns the deletions that an entry proposes. `view` is the metadata before that entry.
-    pub(super) fn proposed(index: u64, proposals: &[AnyProposal], view: &View) -> Vec<Self> {
-        let deletion_of = |proposal: &AnyProposal| {
-            let AnyProposal::Public(Proposal { operation, command }) = proposal else {
-                return None;
-            };
+    pub(super) fn proposed(index: u64, proposals: &[Proposal], view: &View) -> Vec<Self> {
+        let deletion_of = |Proposal { operation, command }: &Proposal| {
             let Command::DeleteStream { stream, .. } = command else { return None };
             let stream = view.stream(*stream)?;
             let deletion = Arc::new(Deletion::of(stream, view));

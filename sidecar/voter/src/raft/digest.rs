@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use palisade_sidecar_metadata::state::{Node, Partition, Stream, View};
+use palisade_sidecar_metadata::state::{Node, Partition, Partitions, Stream, View};
 use uuid::Uuid;
 
 /// Digests successive views incrementally, hashing only the streams and partitions that changed.
@@ -49,7 +49,8 @@ impl Digester {
 fn change(old: Option<&Stream>, new: Option<&Stream>) -> u64 {
     let Some(uuid) = old.or(new).map(|stream| stream.uuid) else { return 0 };
     let mut sum = new.map_or(0, hash_stream).wrapping_sub(old.map_or(0, hash_stream));
-    let [old, new] = [old, new].map(|stream| stream.map_or(&[][..], |it| &it.partitions[..]));
+    let none = Partitions::default();
+    let [old, new] = [old, new].map(|stream| stream.map_or(&none, |stream| &stream.partitions));
     for index in 0..old.len().max(new.len()) {
         let old = old.get(index);
         let new = new.get(index);

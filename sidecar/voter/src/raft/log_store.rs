@@ -19,18 +19,18 @@ use openraft::{LogId, LogState, OptionalSend, RaftLogReader, StorageError, Stora
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::host::files::Mode;
 use palisade_sidecar_metadata::host::task::spawn_blocking;
-use palisade_sidecar_metadata::state::{DecodeError, encode};
+use palisade_sidecar_metadata::state::{self, DecodeError, encode};
 use redb::{
     Database, Durability, ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction,
 };
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use super::commit_mark::CommitMark;
 use super::log_file;
 use super::snapshot_coverage::SnapshotCoverage;
 use super::state_machine::StateMachine;
-use super::stored::{self, Stored};
 use super::types::{RaftId, TypeConfig};
 
 /// Maps each index to its entry, which starts with a version byte.
@@ -75,8 +75,8 @@ impl<E: Into<redb::Error>> From<E> for StoreError {
     }
 }
 
-fn decode<T: Stored>(bytes: &[u8]) -> Result<T, StoreError> {
-    stored::decode(bytes).map_err(|source| StoreError::Decode { source })
+fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, StoreError> {
+    state::decode(bytes).map_err(|source| StoreError::Decode { source })
 }
 
 impl StoreError {
@@ -264,7 +264,7 @@ impl LogStore {
         .await
     }
 
-    async fn get<T: Stored + Send + 'static>(
+    async fn get<T: DeserializeOwned + Send + 'static>(
         &self,
         key: &'static str,
     ) -> Result<Option<T>, StoreError> {

@@ -7,9 +7,10 @@ use openraft::raft::{
     VoteRequest, VoteResponse,
 };
 use openraft::{LogId, Vote};
-use palisade_sidecar_metadata::state::{
-    Configuration, Creation, Proposal, SafeguardCommand, StorageId, UserCommand,
+use palisade_sidecar_metadata::state::upgrade::{
+    Configuration, Creation, Forwarded, SafeguardCommand, UserCommand,
 };
+use palisade_sidecar_metadata::state::{Proposal, StorageId};
 use palisade_sidecar_metadata::status::{Answer, LeaderLoad, VoterRequest};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -119,17 +120,17 @@ pub(crate) enum Request {
     },
     /// The regular exchange between two members.
     Inquire(PeerReport),
-    /// Like [`Request::Propose`]. It is sent only if every voter reads metadata layout 5.
+    /// A form of [`Request::Propose`].
     Create {
         creation: Creation,
         deadline_ms: u64,
     },
-    /// Like [`Request::Propose`]. It is sent only if every voter reads metadata layout 6.
+    /// A form of [`Request::Propose`].
     ChangeUser {
         command: UserCommand,
         deadline_ms: u64,
     },
-    /// Like [`Request::Propose`]. It is sent only if every voter reads metadata layout 7.
+    /// A form of [`Request::Propose`].
     Configure {
         configuration: Configuration,
         deadline_ms: u64,
@@ -138,11 +139,26 @@ pub(crate) enum Request {
     Probe {
         padding: String,
     },
-    /// Like [`Request::Propose`]. It is sent only if every voter reads metadata layout 9.
+    /// A form of [`Request::Propose`].
     Safeguard {
         command: SafeguardCommand,
         deadline_ms: u64,
     },
+}
+
+impl Request {
+    /// Forwards a proposal to the leader.
+    pub(crate) fn propose(proposal: &Proposal, deadline_ms: u64) -> Request {
+        match Forwarded::from(proposal) {
+            Forwarded::Plain(proposal) => Request::Propose { proposal, deadline_ms },
+            Forwarded::Creation(creation) => Request::Create { creation, deadline_ms },
+            Forwarded::User(command) => Request::ChangeUser { command, deadline_ms },
+            Forwarded::Configuration(configuration) => {
+                Request::Configure { configuration, deadline_ms }
+            }
+            Forwarded::Safeguard(command) => Request::Safeguard { command, deadline_ms },
+        }
+    }
 }
 
 /// The response to a [`Request`].

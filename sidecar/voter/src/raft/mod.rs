@@ -27,9 +27,7 @@ mod state_machine;
 mod stopped;
 #[cfg(test)]
 mod store_tests;
-pub(crate) mod stored;
 mod types;
-mod version1;
 
 pub(crate) use deletions::{Deletion, LoggedDeletion};
 pub(crate) use digest::Digester;

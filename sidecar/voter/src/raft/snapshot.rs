@@ -21,7 +21,6 @@ use palisade_sidecar_metadata::state::{DecodeError, View};
 
 use super::directory::replace_file;
 use super::types::{RaftId, VoterNode};
-use super::version1;
 
 const MAGIC: [u8; 8] = *b"PALSNAP1";
 const VERSION: u32 = 2;
@@ -85,7 +84,6 @@ pub(crate) fn encode(meta: &Meta, view: &View) -> Vec<u8> {
 
 /// The fields of a snapshot's header.
 struct Header {
-    version: u32,
     crc: u32,
     meta_bytes: u64,
 }
@@ -98,11 +96,11 @@ fn decode_header(bytes: &[u8]) -> Result<Header, SnapshotError> {
     let word = |at: usize| {
         u32::from_le_bytes([header[at], header[at + 1], header[at + 2], header[at + 3]])
     };
-    if !(1..=VERSION).contains(&word(8)) {
+    if word(8) != VERSION {
         return Err(SnapshotError::NewerVersion { found: word(8), supported: VERSION });
     }
     let meta_bytes = u64::from(word(16)) | u64::from(word(20)) << 32;
-    Ok(Header { version: word(8), crc: word(12), meta_bytes })
+    Ok(Header { crc: word(12), meta_bytes })
 }
 
 /// Reads a snapshot from a path that an operator has named. It checks the file piece by piece
@@ -130,7 +128,7 @@ pub(crate) fn read_named(path: &Path) -> Result<(Meta, View), SnapshotError> {
 
 /// Checks and decodes a snapshot.
 pub(crate) fn decode(bytes: &[u8]) -> Result<(Meta, View), SnapshotError> {
-    let Header { version, crc, meta_bytes } = decode_header(bytes)?;
+    let Header { crc, meta_bytes } = decode_header(bytes)?;
     if crc32fast::hash(&bytes[CHECKED_FROM..]) != crc {
         return Err(SnapshotError::Checksum);
     }
@@ -138,11 +136,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<(Meta, View), SnapshotError> {
         .ok()
         .and_then(|meta_bytes| bytes[HEADER_BYTES..].split_at_checked(meta_bytes))
         .ok_or(SnapshotError::Truncated)?;
-    let meta = match version {
-        1 => postcard::from_bytes::<version1::Meta>(meta)?.into(),
-        _ => postcard::from_bytes(meta)?,
-    };
-    Ok((meta, View::decode(view)?))
+    Ok((postcard::from_bytes(meta)?, View::decode(view)?))
 }
 
 /// An open snapshot file. It stays readable after a newer snapshot has replaced it.

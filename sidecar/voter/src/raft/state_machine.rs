@@ -210,7 +210,7 @@ impl Machine {
         let view = Arc::make_mut(&mut self.view);
         let outcomes = match entry.payload {
             EntryPayload::Blank => view.apply(index, &[]),
-            EntryPayload::Normal(change) => view.apply_any(index, &change.proposals),
+            EntryPayload::Normal(change) => view.apply(index, &change.proposals),
             EntryPayload::Membership(membership) => {
                 self.membership = StoredMembership::new(Some(entry.log_id), membership);
                 view.apply(index, &[])

@@ -50,7 +50,7 @@ pub(super) fn id(index: u64) -> LogId<RaftId> {
 
 pub(super) fn entry(index: u64) -> openraft::Entry<TypeConfig> {
     let operation = OperationId(uuid::Uuid::from_u128(index.into()));
-    let proposals = vec![Proposal { operation, command: Command::Noop }.into()];
+    let proposals = vec![Proposal { operation, command: Command::Noop }];
     openraft::Entry { log_id: id(index), payload: EntryPayload::Normal(Change { proposals }) }
 }
 

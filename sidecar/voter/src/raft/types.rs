@@ -2,7 +2,7 @@
 
 use std::io::Cursor;
 
-use palisade_sidecar_metadata::state::{AnyProposal, Outcome, StorageId};
+use palisade_sidecar_metadata::state::{Outcome, Proposal, StorageId};
 use serde::{Deserialize, Serialize};
 
 /// A member's id in the Raft group. A founder's id is its rank among the sorted names of the
@@ -39,7 +39,7 @@ openraft::declare_raft_types!(
 /// One log entry: a batch of proposals, which are applied in order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Change {
-    pub(crate) proposals: Vec<AnyProposal>,
+    pub(crate) proposals: Vec<Proposal>,
 }
 
 /// The outcomes of one entry, in the order of its proposals.

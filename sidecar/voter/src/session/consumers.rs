@@ -1,6 +1,6 @@
 //! Answers a node's questions about queues and consumer groups, on a lookup connection.
 
-use palisade_sidecar_metadata::state::{Creation, NewStream, OperationId};
+use palisade_sidecar_metadata::state::Command;
 use palisade_sidecar_metadata::status::Answer;
 use palisade_sidecar_metadata::wire::lookup::LookupAnswer;
 use uuid::Uuid;
@@ -13,8 +13,7 @@ pub(super) fn queue_config(context: &SessionContext, stream: u128) -> LookupAnsw
 }
 
 pub(super) async fn create_groups(context: &SessionContext, of: String) -> LookupAnswer {
-    let creation = Creation { operation: OperationId::random(), stream: NewStream::Groups { of } };
-    match context.role.propose_creation(creation, context.timings.lease).await {
+    match context.role.propose(Command::CreateGroups { of }, context.timings.lease).await {
         Answer::Admitted { .. } => LookupAnswer::GroupsCreated,
         Answer::Refused { reason, .. } => LookupAnswer::GroupsRefused(reason),
         _ => LookupAnswer::ConsumersUnknown,

@@ -9,8 +9,7 @@ use std::sync::atomic::Ordering;
 use futures_util::FutureExt;
 use palisade_sidecar_metadata::net::stream::Stream;
 use palisade_sidecar_metadata::state::{
-    DEFAULTS_LAYOUT, DirectoryCommand, Duty, Epoch, Inventory, LogPoint, Node, NodeId, StorageId,
-    View,
+    Command, Duty, Epoch, Inventory, LogPoint, Node, NodeId, StorageId, View,
 };
 use palisade_sidecar_metadata::status::Answer;
 use palisade_sidecar_metadata::wire::frame::{
@@ -132,11 +131,11 @@ async fn take_inventory(
     let view = context.role.view();
     // Only a recovery by an earlier release leaves an earlier layout in force.
     let news = view.unclaimed().news_in(&view, node, part);
-    let Some(part) = news.filter(|_| view.layout() >= DEFAULTS_LAYOUT) else { return Ok(()) };
+    let Some(part) = news.filter(|_| view.has_defaults()) else { return Ok(()) };
     drop(view);
     let term = context.confirm().await.or(Err(WireError::Closed))?.term;
-    let command = DirectoryCommand::TakeInventory { node, incarnation: run.incarnation, part };
-    match context.role.propose_directory_in(term, command, context.timings.lease).await {
+    let command = Command::TakeInventory { node, incarnation: run.incarnation, part };
+    match context.role.propose_in(term, command, context.timings.lease).await {
         Answer::Admitted { .. } => Ok(()),
         answer => {
             tracing::warn!(node = context.name_of(run), ?answer, "cannot record a node's streams");

@@ -5,9 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use palisade_sidecar_metadata::state::{
-    Adopted, Command, CopiesTold, DirectoryCommand, SetStep, View, encode,
-};
+use palisade_sidecar_metadata::state::{Adopted, Command, CopiesTold, SetStep, View, encode};
 use palisade_sidecar_metadata::status::Answer;
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::wire::grant_ranges::GrantRanges;
@@ -82,9 +80,9 @@ async fn change_sets(context: &SessionContext) {
     let Some(term) = term.filter(|_| !changes.is_empty()) else { return };
     let fallbacks = changes.iter().filter(|it| matches!(it.step, SetStep::FallBack(_))).count();
     tracing::info!(partitions = changes.len(), fallbacks, "changing replica sets");
-    let command = DirectoryCommand::Reconcile(changes);
+    let command = Command::Reconcile(changes);
     let deadline = context.timings.lease / 4;
-    let answer = context.role.propose_directory_in(term, command, deadline).await;
+    let answer = context.role.propose_in(term, command, deadline).await;
     if !matches!(answer, Answer::Admitted { .. }) {
         tracing::debug!(?answer, "a change of replica sets was not admitted");
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use palisade_sidecar_metadata::state::{
-    DirectoryCommand, Done, Duty, NodeId, Refusal, RegisterNode, StorageId, View,
+    Command, Done, Duty, NodeId, Refusal, RegisterNode, StorageId, View,
 };
 use palisade_sidecar_metadata::status::{Answer, Confirmed};
 use palisade_sidecar_metadata::wire::session::{
@@ -112,8 +112,9 @@ async fn propose(
     };
     let timings = context.timings;
     let history = registration.history.clone();
-    let command = DirectoryCommand::RegisterOnHost(register, history, registration.host.clone());
-    match context.role.propose_directory_in(term, command, timings.lease / 2).await {
+    let command =
+        Command::StartNode { node: register, history, host: Some(registration.host.clone()) };
+    match context.role.propose_in(term, command, timings.lease / 2).await {
         Answer::Admitted { index, response: Done::NodeRegistered { .. }, .. } => Ok(index),
         Answer::Admitted { .. } => {
             Err(refuse_later("the registration got an unexpected answer", timings.retry_after))

@@ -5,9 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use palisade_sidecar_metadata::net;
-use palisade_sidecar_metadata::state::{
-    DirectoryCommand, LabelChange, Labelled, Refusal, Stream, View,
-};
+use palisade_sidecar_metadata::state::{Command, LabelChange, Labelled, Refusal, Stream, View};
 use palisade_sidecar_metadata::status::Answer;
 use palisade_sidecar_metadata::wire::WireError;
 use palisade_sidecar_metadata::wire::frame::{send, within};
@@ -36,8 +34,8 @@ pub(super) async fn set_labels(context: &SessionContext, change: LabelChange) ->
     let Some(term) = context.leases().leading_term() else {
         return retry("no voter that was asked is the leader".to_owned());
     };
-    let command = DirectoryCommand::SetLabels(change);
-    match context.role.propose_directory_in(term, command, context.timings.lease).await {
+    let command = Command::SetLabels(change);
+    match context.role.propose_in(term, command, context.timings.lease).await {
         Answer::Admitted { .. } => LabelAnswer::Admitted,
         Answer::Refused {
             reason:

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use palisade_sidecar_metadata::state::{DirectoryCommand, NodeId, Stamp};
+use palisade_sidecar_metadata::state::{Command, NodeId, Stamp};
 use palisade_sidecar_metadata::status::Answer;
 use palisade_sidecar_metadata::stop_flag::raised;
 use tokio::sync::{Notify, watch};
@@ -44,9 +44,9 @@ pub(super) async fn commit(context: Arc<SessionContext>, mut stopped: watch::Rec
             let term = context.leases().leading_term();
             if let Some(term) = term {
                 for part in stamps.chunks(STAMPS_MAX) {
-                    let command = DirectoryCommand::NoteStamps(part.to_vec());
+                    let command = Command::NoteStamps(part.to_vec());
                     let deadline = context.timings.lease / 4;
-                    let answer = context.role.propose_directory_in(term, command, deadline).await;
+                    let answer = context.role.propose_in(term, command, deadline).await;
                     if !matches!(answer, Answer::Admitted { .. }) {
                         tracing::debug!(
                             ?answer,

@@ -3,9 +3,7 @@
 
 use std::convert::Infallible;
 
-use palisade_sidecar_metadata::state::{
-    DirectoryCommand, NodeId, OperationId, SafeguardChange, SafeguardCommand,
-};
+use palisade_sidecar_metadata::state::{Command, NodeId};
 use palisade_sidecar_metadata::status::Answer;
 use palisade_sidecar_metadata::wire::lookup::LookupAnswer;
 use tokio::time::sleep;
@@ -25,9 +23,7 @@ pub(super) async fn create_coordinators(context: &SessionContext) -> LookupAnswe
     if context.role.view().has_transactions() {
         return LookupAnswer::Confirmed;
     }
-    let change = SafeguardChange::CreateCoordinators;
-    let command = SafeguardCommand { operation: OperationId::random(), change };
-    match context.role.propose_safeguard(command, context.timings.lease).await {
+    match context.role.propose(Command::CreateCoordinators, context.timings.lease).await {
         Answer::Admitted { .. } => LookupAnswer::Confirmed,
         Answer::Refused { reason, .. } => LookupAnswer::CoordinatorsRefused(reason),
         _ => LookupAnswer::Unconfirmed,
@@ -47,10 +43,9 @@ pub(super) async fn record_version(context: &SessionContext, run: Run, version: 
         }
         drop(view);
         if let Ok(confirmed) = context.confirm().await {
-            let note =
-                DirectoryCommand::NoteVersion { node, incarnation: run.incarnation, version };
+            let note = Command::NoteVersion { node, incarnation: run.incarnation, version };
             // The next turn sees whether it was committed.
-            context.role.propose_directory_in(confirmed.term, note, context.timings.lease).await;
+            context.role.propose_in(confirmed.term, note, context.timings.lease).await;
         }
         sleep(context.timings.renew).await;
     }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use palisade_sidecar_metadata::net::stream::Stream;
-use palisade_sidecar_metadata::state::DirectoryCommand;
+use palisade_sidecar_metadata::state::Command;
 use palisade_sidecar_metadata::status::Answer;
 use palisade_sidecar_metadata::wire::WireError;
 use palisade_sidecar_metadata::wire::frame::{send, within};
@@ -53,8 +53,8 @@ pub(super) async fn take_offer(
         return OfferAnswer::NotPaused;
     }
     let Ok(confirmed) = context.confirm().await else { return OfferAnswer::Retry };
-    let command = DirectoryCommand::OfferUsers { node: node.to_owned(), offer };
-    match context.role.propose_directory_in(confirmed.term, command, context.timings.lease).await {
+    let command = Command::OfferUsers { node: node.to_owned(), offer };
+    match context.role.propose_in(confirmed.term, command, context.timings.lease).await {
         Answer::Admitted { .. } => OfferAnswer::Taken,
         _ => OfferAnswer::Retry,
     }

@@ -14,8 +14,8 @@ use futures_util::future::{BoxFuture, join_all};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use palisade_engine::transfer::Held;
 use palisade_sidecar::admin::{
-    AdminAnswer, AdminClient, AdminError, Catalog, CatalogEntry, RESTORING_LABEL, SafeguardChange,
-    SafeguardRequest, StreamEntry,
+    AdminAnswer, AdminClient, AdminError, Catalog, CatalogEntry, RESTORING_LABEL, SafeguardRequest,
+    StreamEntry, ToolChange,
 };
 use palisade_sidecar::client::{ClientError, DataClient, GroupClient, TransferClient};
 use palisade_sidecar::types::{CompactionConfig, GROUPS_SUFFIX, KAFKA_GROUPS_STREAM};
@@ -148,7 +148,7 @@ impl Source for Cluster {
     fn record_backup(&self, began: DateTime<Utc>) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             let began_ms = began.timestamp_millis().try_into().unwrap_or(0);
-            let request = SafeguardRequest::new(SafeguardChange::RecordBackup { began_ms });
+            let request = SafeguardRequest::new(ToolChange::RecordBackup { began_ms });
             let answer =
                 self.admin.safeguard(&request, self.deadline.min(RECORDING_DEADLINE)).await;
             admitted(answer).map(drop).cannot("update", "the metric of the last backup")

@@ -4,45 +4,29 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use crate::state::codec::{self, CONFIGURATION_LAYOUT};
-use crate::state::configuration::{Configuration, StreamChange};
+use crate::state::configuration::StreamChange;
 use crate::state::id::PartitionId;
 use crate::state::labels::{LabelChange, LabelTarget};
-use crate::state::outcome::{Done, Outcome};
+use crate::state::outcome::Done;
 use crate::state::refusal::Refusal;
 use crate::state::stream::Reason;
 use crate::state::view::View;
 use crate::state::{AlterStream, REPLICAS_TARGET_LABEL, RESTORING_LABEL, ReplicationChange};
 
 impl View {
-    pub(super) fn apply_configuration(&mut self, configuration: &Configuration) -> Outcome {
-        // Even a refused change is in the log, which only a voter with its layout can read.
-        match configuration.layout().max(self.layout()) {
-            CONFIGURATION_LAYOUT => self.log_layout = Some(CONFIGURATION_LAYOUT),
-            _ => _ = self.begin_reconciling(),
-        }
-        self.recorded(configuration.operation, &codec::encode(configuration), |view| {
-            let mut trial = view.clone();
-            (trial.configure(configuration).inspect(|_| *view = trial), None)
-        })
-    }
-
-    /// Returns the outcome that a configuration would have now, without applying it.
-    #[doc(hidden)]
-    pub fn dry_run_configuration(&self, configuration: &Configuration) -> Outcome {
-        self.clone().configure(configuration).map_or_else(Outcome::Refused, Outcome::Done)
-    }
-
     /// A refusal leaves the view partly changed.
-    fn configure(&mut self, configuration: &Configuration) -> Result<Done, Refusal> {
+    pub(super) fn configure(
+        &mut self,
+        stream: &StreamChange,
+        labels: &[(String, Option<String>)],
+    ) -> Result<Done, Refusal> {
         // The change that opens a restored stream also sets what a closed stream refuses.
-        if let StreamChange::Declare { alter, .. } | StreamChange::Alter { alter, .. } =
-            &configuration.stream
-            && configuration.labels.iter().any(|(key, new)| key == RESTORING_LABEL && new.is_none())
+        if let StreamChange::Declare { alter, .. } | StreamChange::Alter { alter, .. } = stream
+            && labels.iter().any(|(key, new)| key == RESTORING_LABEL && new.is_none())
         {
             self.remove_label(alter.stream, RESTORING_LABEL);
         }
-        let (name, done) = match &configuration.stream {
+        let (name, done) = match stream {
             StreamChange::Create(create) => (create.name.clone(), self.create_stream(create)?),
             StreamChange::CreateDeclared { create, min_replicas } => {
                 let done = self.create_stream(create)?;
@@ -72,10 +56,17 @@ impl View {
                 (stream.name.clone(), self.alter_with_groups(alter)?)
             }
         };
-        let target = LabelTarget::Stream(name);
-        let changes = configuration.labels.clone();
-        self.set_labels(&LabelChange { target, replaces_all: false, changes })?;
+        self.label_stream(&name, labels)?;
         Ok(done)
+    }
+
+    pub(super) fn label_stream(
+        &mut self,
+        name: &str,
+        labels: &[(String, Option<String>)],
+    ) -> Result<Done, Refusal> {
+        let target = LabelTarget::Stream(name.to_owned());
+        self.set_labels(&LabelChange { target, replaces_all: false, changes: labels.to_vec() })
     }
 
     /// Returns the stream's name with the result.
@@ -100,7 +91,7 @@ impl View {
         let stream = Arc::make_mut(self.streams.get_mut(&uuid).expect("the caller looked it up"));
         stream.ack_quorum = ack_quorum;
         let created_with = stream.replicas;
-        for (index, partition) in (0u32..).zip(stream.partitions.clone()) {
+        for (index, partition) in (0u32..).zip(&stream.partitions.clone()) {
             let set = (partition.descriptor.replica_set.clone(), ack_quorum);
             let replicas = created_with.min(u8::try_from(set.0.len()).unwrap_or(u8::MAX));
             if !(1..=replicas).contains(&ack_quorum) {
@@ -111,7 +102,7 @@ impl View {
             if opens_third_set || partition.joining.is_some() || partition.must_ask.is_some() {
                 return Err(Refusal::ChangeUnderWay);
             }
-            self.check_can_elect(&partition, Some(&set))?;
+            self.check_can_elect(partition, Some(&set))?;
             let id = PartitionId { stream: uuid, index };
             let mut next = self.next_term(id)?;
             next.descriptor.ack_quorum = ack_quorum;

@@ -3,56 +3,31 @@
 use std::sync::Arc;
 
 use crate::state::command::RegisterNode;
-use crate::state::directories::DirectoryCommand;
 use crate::state::directory_history::{DirectoryHistory, Stamp};
 use crate::state::id::{NodeId, PartitionId, StorageId};
 use crate::state::name;
 use crate::state::node::{Duty, Node};
-use crate::state::outcome::{Done, Outcome};
+use crate::state::outcome::Done;
 use crate::state::refusal::Refusal;
 use crate::state::stream::Partition;
 use crate::state::view::View;
 
 impl View {
-    pub(super) fn run_directory(&mut self, command: &DirectoryCommand) -> Result<Done, Refusal> {
-        match command {
-            DirectoryCommand::Register(register, history) => {
-                self.change_node(|view| view.register_start(register, history, None))
-            }
-            DirectoryCommand::RegisterOnHost(register, history, host) => {
-                self.begin_reconciling();
-                self.change_node(|view| view.register_start(register, history, Some(host)))
-            }
-            DirectoryCommand::Reconcile(changes) => Ok(self.reconcile(changes)),
-            DirectoryCommand::SetLabels(change) => self.set_labels(change),
-            DirectoryCommand::Create(creation) => result_of(self.apply_creation(creation)),
-            DirectoryCommand::ChangeUser(command) => result_of(self.apply_user_command(command)),
-            DirectoryCommand::Configure(change) => result_of(self.apply_configuration(change)),
-            DirectoryCommand::Safeguard(command) => result_of(self.apply_safeguard(command)),
-            &DirectoryCommand::NoteVersion { node, incarnation, version } => {
-                Ok(self.note_version(node, incarnation, version))
-            }
-            DirectoryCommand::OfferUsers { node, offer } => Ok(self.take_user_offer(node, offer)),
-            DirectoryCommand::TakeInventory { node, incarnation, part } => {
-                let run = self.node(*node).filter(|node| node.incarnation == *incarnation);
-                if let Some(storage) = run.map(|node| node.storage) {
-                    self.take_inventory(*node, storage, part);
-                }
-                Ok(Done::Nothing)
-            }
-            DirectoryCommand::NoteStamps(stamps) => {
-                for &(node, incarnation, stamp) in stamps {
-                    let run = self.node(node).filter(|node| node.incarnation == incarnation);
-                    if let Some(storage) = run.map(|node| node.storage) {
-                        self.directories.note(node, storage, stamp);
-                    }
-                }
-                Ok(Done::Nothing)
+    pub(super) fn note_stamps(&mut self, stamps: &[(NodeId, u64, Stamp)]) -> Done {
+        for &(node, incarnation, stamp) in stamps {
+            if let Some(storage) = self.storage_of(node, incarnation) {
+                self.directories.note(node, storage, stamp);
             }
         }
+        Done::Nothing
     }
 
-    fn register_start(
+    /// Returns the node's storage id, if `incarnation` is its latest.
+    pub(super) fn storage_of(&self, node: NodeId, incarnation: u64) -> Option<StorageId> {
+        self.node(node).filter(|node| node.incarnation == incarnation).map(|node| node.storage)
+    }
+
+    pub(super) fn register_start(
         &mut self,
         register: &RegisterNode,
         history: &DirectoryHistory,
@@ -128,12 +103,5 @@ impl View {
             self.put_partition(id, partition);
             owner.into_iter().for_each(|owner| self.touch_grants(owner));
         }
-    }
-}
-
-fn result_of(outcome: Outcome) -> Result<Done, Refusal> {
-    match outcome {
-        Outcome::Done(done) => Ok(done),
-        Outcome::Refused(refusal) => Err(refusal),
     }
 }

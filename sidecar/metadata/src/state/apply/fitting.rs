@@ -9,8 +9,8 @@ use super::REPLICAS_MAX;
 use crate::state::placement::count_hosts;
 use crate::state::replication::{GROUP_REPLICAS, majority_of};
 use crate::state::{
-    AUTOMATIC_POLICY_LABEL, AlterStream, DEFAULTS_LAYOUT, Done, Duty, Labelled, Partition,
-    PartitionId, Policy, REPLICAS_TARGET_LABEL, Reason, Refusal, Stream, TRANSACTIONS_STREAM, View,
+    AUTOMATIC_POLICY_LABEL, AlterStream, Done, Duty, Labelled, Partition, PartitionId, Policy,
+    REPLICAS_TARGET_LABEL, Reason, Refusal, Stream, TRANSACTIONS_STREAM, View,
 };
 
 /// The numbers of hosts that decide how many replicas a stream can have.
@@ -23,30 +23,26 @@ struct Hosts {
 }
 
 impl View {
-    /// Puts layout 11 in force, with all earlier ones.
-    pub(super) fn begin_defaults(&mut self) {
-        self.begin_versions();
-        if !self.has_defaults() {
-            self.log_layout = Some(DEFAULTS_LAYOUT);
-            // Before this layout, a stream kept its label when an operator named a policy.
-            let is_named = |stream: &&Stream| {
-                stream.policy != Policy::default_for(stream.replicas, stream.ack_quorum)
-                    && !self.is_restoring(stream.uuid)
-            };
-            let named: Vec<_> = self.streams().filter(is_named).map(|stream| stream.uuid).collect();
-            for uuid in named {
-                self.remove_label(uuid, AUTOMATIC_POLICY_LABEL);
-            }
-            // Nobody has chosen the count of coordinators that began on fewer than three hosts.
-            if let Some(stream) = self.stream_by_name(TRANSACTIONS_STREAM)
-                && stream.stores_transactions()
-                && stream.replicas < GROUP_REPLICAS
-                && stream.has_majority_quorum()
-            {
-                self.let_coordinators_follow_hosts(stream.uuid, stream.replicas);
-            }
-            self.fit_all_streams();
+    /// Marks which existing streams follow the hosts, when the cluster gets its defaults.
+    pub(in crate::state) fn mark_followers_of_hosts(&mut self) {
+        // Until then, a stream kept its label when an operator named a policy.
+        let is_named = |stream: &&Stream| {
+            stream.policy != Policy::default_for(stream.replicas, stream.ack_quorum)
+                && !self.is_restoring(stream.uuid)
+        };
+        let named: Vec<_> = self.streams().filter(is_named).map(|stream| stream.uuid).collect();
+        for uuid in named {
+            self.remove_label(uuid, AUTOMATIC_POLICY_LABEL);
         }
+        // Nobody has chosen the count of coordinators that began on fewer than three hosts.
+        if let Some(stream) = self.stream_by_name(TRANSACTIONS_STREAM)
+            && stream.stores_transactions()
+            && stream.replicas < GROUP_REPLICAS
+            && stream.has_majority_quorum()
+        {
+            self.let_coordinators_follow_hosts(stream.uuid, stream.replicas);
+        }
+        self.fit_all_streams();
     }
 
     /// Makes a change to a node, and fits the streams if that has changed the numbers of hosts.

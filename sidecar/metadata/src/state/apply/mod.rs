@@ -19,21 +19,18 @@ mod tables;
 mod transactions;
 mod users;
 
-use super::any_proposal::AnyProposal;
-use super::codec;
+use uuid::Uuid;
+
 use super::command::{Command, Proposal};
-use super::directories::DirectoryCommand;
 use super::id::{NodeId, OperationId, PartitionId};
 use super::outcome::{Done, Operation, Outcome};
 use super::refusal::Refusal;
-use super::version1;
+use super::upgrade::{OLDEST_PEER_LAYOUT, recorded_bytes};
 use super::view::View;
-use super::work::Work;
 pub use recovery::Recovery;
 pub use replicas::REPLICAS_MAX;
 #[cfg(test)]
 pub(super) use streams::derive_uuid;
-pub use users::UserCommand;
 
 /// The number of operation outcomes that are stored. The oldest is dropped first.
 pub const OPERATIONS_MAX: usize = 4096;
@@ -61,24 +58,12 @@ impl View {
         proposals.iter().map(|proposal| self.apply_one(proposal)).collect()
     }
 
-    /// Applies a log entry that holds one directory command. Only the simulator uses this.
-    #[doc(hidden)]
-    pub fn apply_directory(&mut self, index: u64, command: &DirectoryCommand) -> Outcome {
-        self.begin_entry(index);
-        self.run_directory(command).map_or_else(Outcome::Refused, Outcome::Done)
-    }
-
-    /// Like [`View::apply`], but accepts log items of every layout.
-    #[doc(hidden)]
-    pub fn apply_any(&mut self, index: u64, proposals: &[AnyProposal]) -> Vec<Outcome> {
-        self.begin_entry(index);
-        let apply = |proposal: &AnyProposal| match proposal {
-            AnyProposal::Public(proposal) => self.apply_one(proposal),
-            AnyProposal::Directory(command) => {
-                self.run_directory(command).map_or_else(Outcome::Refused, Outcome::Done)
-            }
-        };
-        proposals.iter().map(apply).collect()
+    /// Applies one command as the next log entry, under an operation id of its own. It is for
+    /// simulations and tests.
+    pub fn apply_next(&mut self, command: Command) -> Outcome {
+        self.begin_entry(self.index + 1);
+        let operation = OperationId(Uuid::from_u64_pair(self.index, u64::MAX));
+        self.apply_one(&Proposal { operation, command })
     }
 
     fn begin_entry(&mut self, index: u64) {
@@ -91,30 +76,22 @@ impl View {
     pub fn dry_run(&self, command: &Command) -> Outcome {
         let mut trial = self.clone();
         trial.index += 1;
+        if command.layout() > OLDEST_PEER_LAYOUT {
+            // The proposer does the same first.
+            trial.begin_defaults();
+        }
+        trial.begin_layout_of(command);
         trial.run(command).map_or_else(Outcome::Refused, Outcome::Done)
     }
 
+    /// Runs a recorded command once for each operation id. A repeat gets the first outcome.
     fn apply_one(&mut self, proposal: &Proposal) -> Outcome {
-        if !proposal.command.is_recorded() {
-            return self.run(&proposal.command).map_or_else(Outcome::Refused, Outcome::Done);
+        let &Proposal { operation: id, ref command } = proposal;
+        self.begin_layout_of(command);
+        if !command.is_recorded() {
+            return self.run(command).map_or_else(Outcome::Refused, Outcome::Done);
         }
-        let encoded = version1::encode_recorded(&proposal.command);
-        let encoded = encoded.unwrap_or_else(|| codec::encode(&proposal.command));
-        self.recorded(proposal.operation, &encoded, |view| {
-            let result = view.run(&proposal.command);
-            let work = result.is_ok().then(|| view.work_of(&proposal.command)).flatten();
-            (result, work)
-        })
-    }
-
-    /// Runs a command once for each operation id. A repeat gets the first outcome.
-    fn recorded(
-        &mut self,
-        id: OperationId,
-        encoded: &[u8],
-        run: impl FnOnce(&mut View) -> (Result<Done, Refusal>, Option<Work>),
-    ) -> Outcome {
-        let command_crc = crc32fast::hash(encoded);
+        let command_crc = crc32fast::hash(&recorded_bytes(proposal));
         if let Some(first) = self.operation(id) {
             return if first.command_crc == command_crc {
                 first.outcome.clone()
@@ -122,7 +99,8 @@ impl View {
                 Outcome::Refused(Refusal::OperationReused)
             };
         }
-        let (result, work) = run(self);
+        let result = self.run(command);
+        let work = result.is_ok().then(|| self.work_of(command)).flatten();
         // A node has yet to report, so the same operation may succeed in a moment.
         if let Err(refusal @ Refusal::CannotKnow { .. }) = result {
             return Outcome::Refused(refusal);
@@ -141,7 +119,10 @@ impl View {
 
     fn run(&mut self, command: &Command) -> Result<Done, Refusal> {
         match command {
-            Command::Noop | Command::RecordVoterChange { .. } => Ok(Done::Nothing),
+            Command::Noop
+            | Command::RecordVoterChange { .. }
+            | Command::BeginSafeguards
+            | Command::BeginDefaults => Ok(Done::Nothing),
             Command::FormCluster { cluster, voters } => self.form_cluster(*cluster, voters),
             Command::RegisterNode(register) => {
                 self.change_node(|view| view.register_node(register))
@@ -182,7 +163,47 @@ impl View {
             Command::SetConfig { key, value, expected_version } => {
                 self.set_config(key, value, *expected_version)
             }
+            Command::StartNode { node, history, host } => {
+                self.change_node(|view| view.register_start(node, history, host.as_deref()))
+            }
+            Command::NoteStamps(stamps) => Ok(self.note_stamps(stamps)),
+            Command::NoteVersion { node, incarnation, version } => {
+                Ok(self.note_version(*node, *incarnation, *version))
+            }
+            Command::SetLabels(change) => self.set_labels(change),
+            Command::Configure { stream, labels } => {
+                self.atomically(|view| view.configure(stream, labels))
+            }
+            Command::Reconcile(changes) => Ok(self.reconcile(changes)),
+            Command::CreateQueue { create, config, labels } => self.atomically(|view| {
+                let created = view.create_queue(create, config)?;
+                view.label_stream(&create.name, labels).map(|_| created)
+            }),
+            Command::CreateUnlabelledQueue(create, config) => self.create_queue(create, config),
+            Command::CreateGroups { of } => {
+                self.create_groups(of).map(|stream| Done::StreamCreated { stream })
+            }
+            Command::CreateCoordinators => self.create_coordinators(),
+            Command::ChangeUser(change) => self.change_user(change),
+            Command::RecordBackup { began_ms } => Ok(self.record_backup(*began_ms)),
+            Command::OfferUsers { node, offer } => Ok(self.take_user_offer(node, offer)),
+            Command::TakeInventory { node, incarnation, part } => {
+                Ok(self.take_inventory(*node, *incarnation, part))
+            }
+            Command::Adopt(adoption) => self.adopt_stream(adoption),
+            Command::AcceptLossOfFormer { partition, expected_epoch, replica } => {
+                self.continue_from(*partition, *expected_epoch, *replica)
+            }
         }
+    }
+
+    /// Makes a change of several steps, and undoes them all if one is refused.
+    fn atomically(
+        &mut self,
+        change: impl FnOnce(&mut View) -> Result<Done, Refusal>,
+    ) -> Result<Done, Refusal> {
+        let mut trial = self.clone();
+        change(&mut trial).inspect(|_| *self = trial)
     }
 
     pub(super) fn owned_by(&self, node: NodeId) -> Vec<PartitionId> {

@@ -6,35 +6,20 @@ use palisade_engine::id::StreamName;
 use uuid::Uuid;
 
 use crate::state::command::{AlterStream, CreateStream};
-use crate::state::outcome::{Done, Outcome};
-use crate::state::queues::{Creation, GROUPS_SUFFIX, NewStream, QueueConfig, StreamRole};
+use crate::state::name;
+use crate::state::outcome::Done;
+use crate::state::queues::{GROUPS_SUFFIX, QueueConfig, StreamRole};
 use crate::state::refusal::Refusal;
 use crate::state::replication::majority_of;
 use crate::state::stream::{Stream, StreamKind, StreamSettings};
 use crate::state::view::View;
-use crate::state::{codec, name};
 
 impl View {
-    pub(super) fn apply_creation(&mut self, creation: &Creation) -> Outcome {
-        // Even a refused creation is in the log, which only a voter with layout 5 can read.
-        self.queues.get_or_insert_default();
-        let encoded = codec::encode(&creation.stream);
-        self.recorded(creation.operation, &encoded, |view| (view.create(&creation.stream), None))
-    }
-
-    fn create(&mut self, stream: &NewStream) -> Result<Done, Refusal> {
-        let stream = match stream {
-            NewStream::Queue(create, config) => self.create_queue(create, config)?,
-            NewStream::Groups { of } => self.create_groups(of)?,
-        };
-        Ok(Done::StreamCreated { stream })
-    }
-
     pub(super) fn create_queue(
         &mut self,
         create: &CreateStream,
         config: &QueueConfig,
-    ) -> Result<Uuid, Refusal> {
+    ) -> Result<Done, Refusal> {
         let as_log = CreateStream { kind: StreamKind::Log, ..create.clone() };
         self.check_create(&as_log)?;
         check_retention(StreamRole::Queue, create.settings)?;
@@ -57,11 +42,11 @@ impl View {
         let create = CreateStream { kind: StreamKind::Queue, ..as_log };
         let uuid = self.insert_stream(&create, partitions, StreamRole::Queue);
         self.queues.get_or_insert_default().insert(uuid, Arc::new(config.clone()));
-        Ok(uuid)
+        Ok(Done::StreamCreated { stream: uuid })
     }
 
     /// The new stream starts on the replicas of the first partition, unless it gets more than that.
-    fn create_groups(&mut self, name: &str) -> Result<Uuid, Refusal> {
+    pub(super) fn create_groups(&mut self, name: &str) -> Result<Uuid, Refusal> {
         let missing = || Refusal::StreamNotFound { name: name::shorten(name) };
         let stream = self.stream_by_name(name).ok_or_else(missing)?;
         if let Some(groups) = self.groups_of(stream) {

@@ -15,7 +15,7 @@ use crate::state::{
 
 impl View {
     /// Puts layout 8 in force. Replica sets that an operator has resized keep their size.
-    pub(super) fn begin_reconciling(&mut self) -> &mut Declarations {
+    pub(in crate::state) fn begin_reconciling(&mut self) -> &mut Declarations {
         if !self.is_reconciled() {
             (self.declarations, self.log_layout) = (Some(Declarations::default()), None);
             let resized = self
@@ -75,7 +75,7 @@ impl View {
             (declared.replicas, declared.ack_quorum) = (replicas, ack_quorum);
             let partitions = declared.partitions.clone();
             self.set_min_replicas(uuid, min_replicas);
-            for (index, partition) in (0..).zip(partitions).filter(|_| change.replicas.is_some()) {
+            for (index, partition) in (0..).zip(&partitions).filter(|_| change.replicas.is_some()) {
                 let id = PartitionId { stream: uuid, index };
                 self.begin_reconciling().counts.remove(&id);
                 let is_outdated = |(set, quorum): &ReplicaSet| {

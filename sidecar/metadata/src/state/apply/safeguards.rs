@@ -1,4 +1,4 @@
-//! The commands of metadata layout 9, and its rules against changes that would lose records.
+//! Adopts streams, and refuses changes that would lose records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -9,23 +9,18 @@ use uuid::Uuid;
 use super::recovery::TERMS_SKIPPED;
 use super::streams::{check_replica_count, check_shape};
 use crate::state::replication::majority_of;
-use crate::state::safeguards::{Adoption, SafeguardChange, SafeguardCommand};
+use crate::state::safeguards::Adoption;
 use crate::state::{
-    AUTOMATIC_POLICY_LABEL, CreateStream, Done, Epoch, GROUPS_SUFFIX, Inventory, LabelChange,
-    LabelTarget, Labelled, NodeId, Outcome, Partition, PartitionId, Policy, REPLICAS_TARGET_LABEL,
-    RESTORING_LABEL, Reason, Refusal, StorageId, Stream, StreamKind, StreamRole, StreamSettings,
-    TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM, View, codec,
+    AUTOMATIC_POLICY_LABEL, CreateStream, Done, Epoch, GROUPS_SUFFIX, Inventory, Labelled, NodeId,
+    Partition, PartitionId, Policy, REPLICAS_TARGET_LABEL, RESTORING_LABEL, Reason, Refusal,
+    Stream, StreamKind, StreamRole, StreamSettings, TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM,
+    View,
 };
 
 /// Closes a stream, and matches the checksums of no backup.
 const MARK_OF_UNKNOWN_BACKUP: &str = "00000000 00000000";
 
 impl View {
-    /// Returns whether layout 9 is in force.
-    pub(super) fn has_safeguards(&self) -> bool {
-        self.safeguards.is_some()
-    }
-
     /// Returns when the last complete backup began, in milliseconds since 1970.
     #[must_use]
     #[doc(hidden)]
@@ -33,59 +28,20 @@ impl View {
         self.safeguards?.last_backup_ms
     }
 
-    /// Returns the outcome that a change would have now, without applying it.
-    #[doc(hidden)]
-    pub fn dry_run_safeguard(&self, change: &SafeguardChange) -> Outcome {
-        self.clone().safeguard(change).map_or_else(Outcome::Refused, Outcome::Done)
-    }
-
-    pub(super) fn apply_safeguard(&mut self, command: &SafeguardCommand) -> Outcome {
-        // Even a refused change is in the log, which only a voter with layout 9 can read.
-        self.begin_reconciling();
-        self.safeguards.get_or_insert_default();
-        match command.change {
-            SafeguardChange::Begin => return Outcome::Done(Done::Nothing),
-            SafeguardChange::BeginDefaults => {
-                self.begin_defaults();
-                return Outcome::Done(Done::Nothing);
-            }
-            SafeguardChange::CreateCoordinators => _ = self.begin_versions(),
-            _ => {}
-        }
-        let encoded = codec::encode(command);
-        self.recorded(command.operation, &encoded, |view| (view.safeguard(&command.change), None))
-    }
-
-    fn safeguard(&mut self, change: &SafeguardChange) -> Result<Done, Refusal> {
-        match *change {
-            SafeguardChange::Begin | SafeguardChange::BeginDefaults => Ok(Done::Nothing),
-            SafeguardChange::RecordBackup { began_ms } => {
-                self.safeguards.get_or_insert_default().last_backup_ms = Some(began_ms);
-                Ok(Done::Nothing)
-            }
-            SafeguardChange::CreateCoordinators => self.create_coordinators(),
-            SafeguardChange::Adopt(ref adoption) => self.adopt_stream(adoption),
-            SafeguardChange::AcceptLoss { partition, expected_epoch, replica } => {
-                self.continue_from(partition, expected_epoch, replica)
-            }
-            SafeguardChange::CreateQueue { ref create, ref config, ref labels } => {
-                let mut trial = self.clone();
-                let stream = trial.create_queue(create, config)?;
-                let target = LabelTarget::Stream(create.name.clone());
-                trial.set_labels(&LabelChange {
-                    target,
-                    replaces_all: false,
-                    changes: labels.clone(),
-                })?;
-                *self = trial;
-                Ok(Done::StreamCreated { stream })
-            }
-        }
+    pub(super) fn record_backup(&mut self, began_ms: u64) -> Done {
+        self.safeguards.get_or_insert_default().last_backup_ms = Some(began_ms);
+        Done::Nothing
     }
 
     /// Records a node's streams. A known stream that one of them may have replaced is closed, as
     /// during a restore, so that it neither looks empty nor takes records.
-    pub(super) fn take_inventory(&mut self, node: NodeId, storage: StorageId, part: &Inventory) {
+    pub(super) fn take_inventory(
+        &mut self,
+        node: NodeId,
+        incarnation: u64,
+        part: &Inventory,
+    ) -> Done {
+        let Some(storage) = self.storage_of(node, incarnation) else { return Done::Nothing };
         for uuid in self.unclaimed.superseded_by(self, node, part) {
             let stream = Labelled::Stream(uuid);
             let mut labels = self.labels(stream).cloned().unwrap_or_default();
@@ -93,11 +49,12 @@ impl View {
             self.labels.get_or_insert_default().set(stream, labels);
         }
         self.unclaimed.take(node, storage, part);
+        Done::Nothing
     }
 
     /// Each partition starts on all nodes that have it, and has no owner until they have reported
     /// their terms, as after a recovery. A known stream gets the partitions of a lost growth.
-    fn adopt_stream(&mut self, adoption: &Adoption) -> Result<Done, Refusal> {
+    pub(super) fn adopt_stream(&mut self, adoption: &Adoption) -> Result<Done, Refusal> {
         let Adoption { uuid, name, replicas, is_restoring } = adoption;
         let mut sets: BTreeMap<u32, BTreeSet<NodeId>> = BTreeMap::new();
         for (node, indexes) in replicas {

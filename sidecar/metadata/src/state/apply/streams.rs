@@ -61,7 +61,7 @@ impl View {
             settings: create.settings,
             version: self.index,
             created_index: self.index,
-            partitions,
+            partitions: partitions.into(),
         };
         self.derived.partition_count += stream.partitions.len() as u64;
         self.derived.stream_by_name.insert(stream.name.clone(), uuid);
@@ -211,7 +211,6 @@ impl View {
             return Err(Refusal::BadChange { rule: rule.to_owned() });
         }
         self.unclaimed.check_deletion(self, &stream)?;
-        self.spare_streams.forget(&stream);
         if let Some(groups) = self.groups_of(&stream).map(|groups| groups.uuid) {
             self.delete_stream(groups, None)?;
         }

@@ -32,7 +32,7 @@ impl View {
 
     fn replace_partition(&mut self, id: PartitionId, next: Partition) -> Arc<Partition> {
         let stream = self.streams.get_mut(&id.stream).expect("looked up");
-        let stream = self.spare_streams.make_mut(stream);
+        let stream = Arc::make_mut(stream);
         let place = stream.partitions.get_mut(id.index as usize).expect("looked up");
         self.derived.remove(id, place);
         self.derived.add(id, &next);

@@ -1,10 +1,9 @@
-//! The commands of metadata layout 10.
+//! Creates the stream of the transaction coordinators, and records the nodes' wire versions.
 
 use uuid::Uuid;
 
 use super::fitting::coordinators_minimum;
 use crate::state::replication::{GROUP_REPLICAS, majority_of};
-use crate::state::transactions::NodeVersions;
 use crate::state::{
     AUTOMATIC_POLICY_LABEL, CreateStream, Done, Duty, Labelled, Node, NodeId, Policy,
     REPLICAS_TARGET_LABEL, Refusal, StreamKind, StreamRole, StreamSettings, TRANSACTION_PARTITIONS,
@@ -15,13 +14,6 @@ use crate::state::{
 const TRANSACTIONS_VERSION: u8 = 17;
 
 impl View {
-    /// Puts the layout in force, with all earlier ones.
-    pub(super) fn begin_versions(&mut self) -> &mut NodeVersions {
-        self.begin_reconciling();
-        self.safeguards.get_or_insert_default();
-        self.versions.get_or_insert_default()
-    }
-
     pub(super) fn note_version(&mut self, node: NodeId, incarnation: u64, version: u8) -> Done {
         let is_current = self.node(node).is_some_and(|node| node.incarnation == incarnation);
         let versions = self.begin_versions();

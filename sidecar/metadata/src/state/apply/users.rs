@@ -2,52 +2,22 @@
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
 use crate::security::{RightsRules, USERS_MAX, UserChange, UserError};
-use crate::state::id::OperationId;
-use crate::state::outcome::{Done, Outcome};
+use crate::state::outcome::Done;
 use crate::state::refusal::Refusal;
 use crate::state::view::View;
-use crate::state::{DEFAULTS_LAYOUT, Duty, Node, PausedUsers, codec, name};
+use crate::state::{Duty, Node, PausedUsers, name};
 use crate::wire::users::UserOffer;
 
-/// A change of a user. Its outcome is recorded under its operation id.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UserCommand {
-    #[doc(hidden)]
-    pub operation: OperationId,
-    #[doc(hidden)]
-    pub change: UserChange,
-}
-
 impl View {
-    pub(super) fn apply_user_command(&mut self, command: &UserCommand) -> Outcome {
-        // Even a refused change is in the log, which only a voter with layout 6 can read.
-        self.users.get_or_insert_default();
-        if let UserChange::Confirm { .. } | UserChange::Recreate(_) = command.change {
-            self.begin_defaults();
-        }
-        let encoded = codec::encode(&command.change);
-        self.recorded(command.operation, &encoded, |view| (view.change_user(&command.change), None))
-    }
-
-    /// Returns the outcome that a change would have now, without applying it.
-    #[doc(hidden)]
-    pub fn dry_run_user_change(&self, change: &UserChange) -> Outcome {
-        let mut trial = self.clone();
-        trial.begin_defaults();
-        trial.change_user(change).map_or_else(Outcome::Refused, Outcome::Done)
-    }
-
-    fn change_user(&mut self, change: &UserChange) -> Result<Done, Refusal> {
+    pub(super) fn change_user(&mut self, change: &UserChange) -> Result<Done, Refusal> {
         // A node's newer table would undo the change, and the nodes would not get it.
         if self.paused_users.is_some() && !matches!(change, UserChange::Confirm { .. }) {
             let rule = "users are paused after a metadata recovery; review `palisade user list`, \
                         and run `palisade user confirm` first";
             return Err(Refusal::BadChange { rule: rule.to_owned() });
         }
-        let rules = if self.layout() >= DEFAULTS_LAYOUT {
+        let rules = if self.has_defaults() {
             RightsRules::NamesAndPrefixes
         } else {
             RightsRules::PrefixesOnly

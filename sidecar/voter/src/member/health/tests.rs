@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use palisade_sidecar_metadata::state::{
-    Command, CopiesTold, CreateStream, DirectoryCommand, DirectoryHistory, Epoch, NodeId,
-    OperationId, Outcome, PartitionId, Policy, Proposal, Refusal, RegisterNode, StorageId,
-    StreamKind, StreamSettings, View, Won,
+    Command, CopiesTold, CreateStream, DirectoryHistory, Epoch, NodeId, OperationId, Outcome,
+    PartitionId, Policy, Proposal, Refusal, RegisterNode, StorageId, StreamKind, StreamSettings,
+    View, Won,
 };
 use palisade_sidecar_metadata::wire::session::MetadataPoint;
 use palisade_sidecar_metadata::wire::session::health::{HealthReport, PartitionLag, PeerLag};
@@ -234,8 +234,8 @@ async fn node_that_has_never_reported_is_silent_since_its_registration() {
     for node in [4, 5].map(NodeId) {
         let register = registration(node, "");
         let history = DirectoryHistory::new(register.storage, 1);
-        let command = DirectoryCommand::RegisterOnHost(register, history, String::new());
-        assert!(matches!(view.apply_directory(view.index + 1, &command), Outcome::Done(_)));
+        let command = Command::StartNode { node: register, history, host: Some(String::new()) };
+        assert!(matches!(view.apply_next(command), Outcome::Done(_)));
         board.expect_reports(&view);
         tokio::time::advance(std::time::Duration::from_secs(10)).await;
     }

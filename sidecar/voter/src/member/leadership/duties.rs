@@ -9,8 +9,7 @@ use openraft::ServerState;
 use openraft::error::{InitializeError, RaftError};
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::state::{
-    ADMISSION, AnyProposal, CANARY_INTERVAL, Command, DEFAULTS_LAYOUT, MANUAL, OperationId,
-    Proposal, SAFEGUARDS_LAYOUT, SafeguardChange, SafeguardCommand, StorageId,
+    ADMISSION, CANARY_INTERVAL, Command, MANUAL, NEWEST_LAYOUT, OperationId, Proposal, StorageId,
 };
 use palisade_sidecar_metadata::status::Answer;
 use tokio::time::{Instant, sleep};
@@ -23,19 +22,16 @@ use crate::raft::Member;
 const RATE_WINDOW: Duration = Duration::from_secs(2);
 
 /// Returns the proposal that puts in force the newest layout that every voter reads, if any is due.
-fn layout_upgrade(voter: &VoterContext) -> Option<AnyProposal> {
-    let in_force = voter.node.view().layout();
-    match voter.layout_read_by_all() {
-        DEFAULTS_LAYOUT.. if in_force < DEFAULTS_LAYOUT => {
-            let operation = OperationId(uuid::Uuid::nil());
-            Some(SafeguardCommand { operation, change: SafeguardChange::BeginDefaults }.into())
-        }
-        _ if in_force < SAFEGUARDS_LAYOUT => {
-            let operation = OperationId(uuid::Uuid::nil());
-            Some(SafeguardCommand { operation, change: SafeguardChange::Begin }.into())
-        }
-        _ => None,
-    }
+fn layout_upgrade(voter: &VoterContext) -> Option<Proposal> {
+    let view = voter.node.view();
+    let command = if voter.layout_read_by_all() >= NEWEST_LAYOUT && !view.has_defaults() {
+        Command::BeginDefaults
+    } else if view.has_safeguards() {
+        return None;
+    } else {
+        Command::BeginSafeguards
+    };
+    Some(Proposal { operation: OperationId(uuid::Uuid::nil()), command })
 }
 
 /// Forms the Raft group on the voter with the lowest name, once it has reached every initial voter

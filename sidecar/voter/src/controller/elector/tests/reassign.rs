@@ -291,7 +291,7 @@ fn stranded_partitions_do_not_block_a_drain() {
 
 #[test]
 fn rejoin_is_cancelled_when_its_node_is_gone_and_emptied() {
-    use palisade_sidecar_metadata::state::{DirectoryCommand, DirectoryHistory};
+    use palisade_sidecar_metadata::state::DirectoryHistory;
 
     let mut cluster = Cluster::new(4, 3, 2, 1, Policy::ServeSettled);
     let owner = cluster.partition(0).owner();
@@ -307,8 +307,12 @@ fn rejoin_is_cancelled_when_its_node_is_gone_and_emptied() {
         admin_address: "127.0.0.1:2".into(),
         known_as: None,
     };
-    let new_disk = DirectoryCommand::Register(register, DirectoryHistory::new(storage(9), 9));
-    cluster.view.apply_directory(cluster.view.index + 1, &new_disk);
+    let new_disk = Command::StartNode {
+        node: register,
+        history: DirectoryHistory::new(storage(9), 9),
+        host: None,
+    };
+    cluster.view.apply_next(new_disk);
     cluster.elector.connect(Run { node: node.0, incarnation: 2 }, cluster.now);
     cluster.pass(501);
     cluster.look();

@@ -1,10 +1,8 @@
 //! Tests the reconciler and the rules of metadata layout 8, with nodes that do all they are asked.
 
 use palisade_sidecar_metadata::state::{
-    AUTOMATIC_POLICY_LABEL, Configuration, CopiesTold, Creation, DirectoryCommand,
-    DirectoryHistory, KAFKA_GROUPS_STREAM, LabelChange, LabelTarget, NewStream,
-    REPLICAS_TARGET_LABEL, Refusal, ReplicationChange, SafeguardChange, SafeguardCommand,
-    StreamChange,
+    AUTOMATIC_POLICY_LABEL, CopiesTold, DirectoryHistory, KAFKA_GROUPS_STREAM, LabelChange,
+    LabelTarget, REPLICAS_TARGET_LABEL, Refusal, ReplicationChange, StreamChange,
 };
 
 use palisade_sidecar_metadata::wire::session::health::DiskUsage;
@@ -37,7 +35,8 @@ impl Cluster {
             known_as: None,
         };
         let history = DirectoryHistory::new(storage, 1);
-        self.command(DirectoryCommand::RegisterOnHost(register, history, host.into())).unwrap();
+        self.command(Command::StartNode { node: register, history, host: Some(host.into()) })
+            .unwrap();
         self.elector.connect(Run { node, incarnation }, self.now);
     }
 
@@ -46,20 +45,15 @@ impl Cluster {
         self.apply(Command::NodeGone { node: NodeId(node), incarnation });
     }
 
-    fn command(&mut self, command: DirectoryCommand) -> Result<Done, Refusal> {
-        match self.view.apply_directory(self.view.index + 1, &command) {
+    fn command(&mut self, command: Command) -> Result<Done, Refusal> {
+        match self.view.apply_next(command) {
             Outcome::Done(done) => Ok(done),
             Outcome::Refused(refusal) => Err(refusal),
         }
     }
 
     fn configure(&mut self, stream: StreamChange) -> Result<Done, Refusal> {
-        let operation = OperationId(Uuid::from_u64_pair(self.view.index, 0));
-        self.command(DirectoryCommand::Configure(Configuration {
-            operation,
-            stream,
-            labels: Vec::new(),
-        }))
+        self.command(Command::Configure { stream, labels: Vec::new() })
     }
 
     fn create(&mut self, partitions: u32, replicas: u8) -> Result<(), Refusal> {
@@ -97,16 +91,14 @@ impl Cluster {
 
     /// Lets the stream `s` follow the hosts, as if it had named no count and no policy.
     fn leave_to_defaults(&mut self) {
-        let operation = OperationId(Uuid::nil());
-        let begin = SafeguardCommand { operation, change: SafeguardChange::BeginDefaults };
-        self.command(DirectoryCommand::Safeguard(begin)).unwrap();
+        self.command(Command::BeginDefaults).unwrap();
         let changes = vec![
             (REPLICAS_TARGET_LABEL.to_owned(), Some("3".to_owned())),
             (AUTOMATIC_POLICY_LABEL.to_owned(), Some(String::new())),
         ];
         let target = LabelTarget::Stream("s".to_owned());
         let change = LabelChange { target, replaces_all: false, changes };
-        self.command(DirectoryCommand::SetLabels(change)).unwrap();
+        self.command(Command::SetLabels(change)).unwrap();
     }
 
     fn empty(&mut self, node: u32) {
@@ -125,7 +117,7 @@ impl Cluster {
         }
         let changes = self.elector.take_set_changes();
         if !changes.is_empty() {
-            self.command(DirectoryCommand::Reconcile(changes)).unwrap();
+            self.command(Command::Reconcile(changes)).unwrap();
         }
         for (id, _, partition) in self.view.partitions() {
             let Some(owner) = partition.owner().filter(|it| !self.view.node(*it).unwrap().gone)
@@ -302,9 +294,7 @@ fn groups_of_an_unreplicated_stream_have_three_replicas() {
     let mut cluster = Cluster::located("a b c");
     cluster.create(1, 1).unwrap();
 
-    let operation = OperationId(Uuid::nil());
-    let stream = NewStream::Groups { of: "s".into() };
-    cluster.command(DirectoryCommand::Create(Creation { operation, stream })).unwrap();
+    cluster.command(Command::CreateGroups { of: "s".into() }).unwrap();
 
     assert_eq!(cluster.sets(), [(vec![1], 1), (vec![1, 2, 3], 2)]);
 }
