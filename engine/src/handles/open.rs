@@ -21,9 +21,7 @@ use palisade_engine_io::transport::Transport;
 use palisade_engine_io::{
     Environment, FailedSyncs, ShardMain, StartError, SystemClock, ThreadOptions, UnflushedSyncs,
 };
-use palisade_engine_store::{
-    FileBudget, FileIo, JournalFault, OpenLogError, ParentSyncs, SetAside, reshard,
-};
+use palisade_engine_store::{FileBudget, FileIo, JournalFault, OpenLogError, ParentSyncs, SetAside, reshard, check_upgrade_space};
 use rustix::process::{Resource, getrlimit};
 use tokio::sync::oneshot;
 
@@ -302,6 +300,7 @@ fn prepare_directory<'a>(
         let io = FileIo::new(&environment.disk, &environment.runtime, None);
         let seed = config.seed.unwrap_or_else(system_seed) ^ environment.clock.wall().0;
         let directory = &config.data_directory;
+        check_upgrade_space(&io, directory, config.shards).await?;
         let random = fastrand::Rng::with_seed(seed);
         let resharded = reshard(&io, directory, config.shards, shard_of, random).await;
         resharded.map_err(OpenLogError::from)?;
@@ -587,8 +586,7 @@ impl Plan {
         let mut journals = first.map(|shard| shard.stale_journals.clone()).unwrap_or_default();
         let mut promise_batches =
             first.map(|shard| shard.stale_promise_batches.clone()).unwrap_or_default();
-        let is_imported = opened.iter().all(|shard| !shard.is_import_postponed);
-        let lists = first.filter(|_| is_imported).map(|shard| shard.replica_lists.clone());
+        let lists = first.map(|shard| shard.replica_lists.clone());
         // Partitions that had no space for their checkpoint need all journals and promise batches.
         let keeps_all = opened.iter().any(|shard| shard.keeps_old_journals);
         let random = self.stream_ids(opened.iter().any(|shard| shard.had_streams));

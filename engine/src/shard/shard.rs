@@ -120,8 +120,6 @@ pub(crate) struct ShardOpened {
     pub(crate) keeps_old_journals: bool,
     /// The replica lists of release 0.1.0, which can be deleted once all shards have imported them.
     pub(crate) replica_lists: Vec<PathBuf>,
-    /// Whether the disk had no space for this shard's import.
-    pub(crate) is_import_postponed: bool,
 }
 
 /// A partition's log, and the record that other threads see.
@@ -216,7 +214,6 @@ impl Shard {
         opened.stale_promise_batches = stale_promise_batches;
         opened.keeps_old_journals = store.keeps_old_journals();
         opened.empty_streams = found.empty_streams;
-        opened.is_import_postponed = found.is_import_postponed;
         opened.replica_lists = replica_lists(&store.env.disk, &store.env.directory).await?;
         store.open_packs().await?;
         store.end_opening(shard.setup.file_budget);

@@ -40,6 +40,7 @@ mod retention;
 mod settings;
 mod signal;
 mod store;
+mod upgrade;
 
 pub use beat::Beat;
 pub use counters::{Counter, LogCounters};
@@ -47,7 +48,8 @@ pub use environment::{ShardEnv, StoreSetup};
 pub use error::{ChangeError, ReadError};
 pub use gauge::Gauge;
 pub use jobs::compaction::{CompactionError, DirtySegments, OpaqueFormat, Pass, RecordKey};
-pub use jobs::import::replica_lists::{ReplicaListError, listed_replicas, replica_lists};
+pub use upgrade::check_upgrade_space;
+pub use upgrade::replica_lists::{ReplicaListError, listed_replicas, replica_lists};
 pub use jobs::recovery::error::OpenLogError;
 pub use jobs::recovery::found::FoundPartition;
 pub use jobs::recovery::open::find_partitions;

@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use palisade_engine::cluster::Coordinator;
-use palisade_engine::error::{ChangeError, CreateError};
+use palisade_engine::error::{CreateError, OpenError};
 use palisade_engine::id::{NodeId, PartitionIndex, StreamId};
 use palisade_engine::offline::{Fault, FaultKind};
-use palisade_engine::{Engine, EngineConfig, Offset, PartitionId, PartitionSpec, offline};
+use palisade_engine::{Engine, EngineConfig, PartitionId, PartitionSpec, offline};
 use palisade_engine_format::believe_slots;
 use palisade_tests::rows::{checkpoint_file, convert_to_format_1};
 use palisade_tests::world::{name, small_segments};
@@ -100,32 +100,24 @@ fn wiped_slot_is_reported_and_the_other_is_imported() {
     }
 }
 
-/// A deletion frees the space, and the first change to a partition then imports it.
 #[test]
-fn import_on_a_full_disk_is_postponed_and_survives_a_crash_at_any_step() {
-    crash_everywhere(|world, operation, crash| {
-        let (slow, _) = old_directory(world, true);
-        take_all_space(world);
-        let engine = open(world);
-        world.run(slow.check(&engine));
-        let find = |index| engine.find(&SlowPartitions::name(index)).expect("it is open");
-        let refused = world.run(find(0).trim(Offset(1)));
-        assert!(matches!(refused, Err(ChangeError::DiskFull { .. })), "{refused:?}");
-        assert_eq!(checkpoint_files(world), 6);
-        world.run(slow.delete(&engine, &find(5)));
-        crash_in(world, operation);
+fn import_without_space_changes_nothing_and_says_how_much_it_needs() {
+    let world = SimulatedWorld::new(3);
+    let (slow, _) = old_directory(&world, true);
+    let contents = || world.files().into_iter().map(|path| (world.read_file(&path), path));
+    let before: Vec<_> = contents().collect();
+    take_all_space(&world);
 
-        let has_crashed = world.run_to_crash(slow.trim(&find(0), 2));
+    let refused = world.open_as(|_| {}).expect_err("the disk is full");
 
-        assert!(has_crashed || checkpoint_files(world) == 4);
-        world.crash(crash);
-        world.storage().set_capacity_bytes(1 << 30);
-        let engine = open(world);
-        world.run(slow.check(&engine));
-        assert!(has_crashed || world.partition(&engine).watermarks().log_start == Offset(2));
-        assert_eq!(checkpoint_files(world), 0);
-        has_crashed
-    });
+    assert!(matches!(refused, OpenError::DiskFull { .. }), "{refused:?}");
+    assert!(contents().eq(before));
+    let text = refused.to_string();
+    let needed = text.split_once("needs ").and_then(|(_, rest)| rest.split(' ').next());
+    let needed: u64 = needed.and_then(|number| number.parse().ok()).expect(&text);
+    world.storage().set_capacity_bytes(world.storage().space().total_bytes + needed);
+    world.run(slow.check(&open(&world)));
+    assert_eq!(checkpoint_files(&world), 0);
 }
 
 fn open_node(world: &SimulatedWorld) -> Engine {

@@ -3,7 +3,6 @@
 pub(crate) mod compaction;
 pub(crate) mod erasure;
 pub(crate) mod flush;
-pub(crate) mod import;
 pub(crate) mod recovery;
 pub(crate) mod repair;
 pub(crate) mod tick;

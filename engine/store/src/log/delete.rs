@@ -55,7 +55,6 @@ impl StoredLog {
     async fn delete_row_and_directory(&self) -> Result<(), DiskError> {
         let mut row = self.files.checkpoints.lock().await;
         let table = &self.store.packs.table;
-        // A partition that a full disk has kept from being imported is only its directory.
         if table.state().knows(&self.id) {
             match self.store.delete_row(self.id).await {
                 // After a crash in between, the partition is missing and can be deleted again.

@@ -4,21 +4,10 @@ use palisade_engine_format::Checkpoint;
 use palisade_engine_format::id::Offset;
 use palisade_engine_format::row::RowTail;
 use palisade_engine_format::usage::Usage;
-use palisade_engine_io::disk::{Disk, DiskError};
+use palisade_engine_io::disk::DiskError;
 
-use crate::parts::files::streams::{CHECKPOINT, partition_directory, unless_missing};
 use crate::parts::table::state::{Row, TableChange};
 use crate::store::Store;
-
-#[derive(Debug, Default)]
-enum State {
-    #[default]
-    Current,
-    /// The partition has this checkpoint in a file of release 0.1.0, and no row yet.
-    Unimported(Box<Checkpoint>),
-    /// The row was deleted or belongs to a reopened log, and must not be written again.
-    Retired,
-}
 
 /// Writes one partition's row, and tracks its sequence number. The default is for a new partition.
 #[derive(Debug, Default)]
@@ -27,32 +16,23 @@ pub(crate) struct RowWriter {
     sequence: u64,
     /// The committed offset in that checkpoint.
     committed: Offset,
-    state: State,
+    /// The row was deleted or belongs to a reopened log, and must not be written again.
+    is_retired: bool,
 }
 
 impl RowWriter {
     /// For a partition that has `row` in the table.
     pub(crate) fn of_row(row: &Checkpoint) -> RowWriter {
-        RowWriter { sequence: row.sequence, committed: row.committed, state: State::Current }
-    }
-
-    /// For a partition that has `checkpoint` in a file. The first write imports the file.
-    pub(crate) fn of_file(checkpoint: &Checkpoint) -> RowWriter {
-        let state = State::Unimported(Box::new(checkpoint.clone()));
-        RowWriter { state, ..RowWriter::of_row(checkpoint) }
-    }
-
-    pub(crate) fn has_row(&self) -> bool {
-        !matches!(self.state, State::Unimported(_))
+        RowWriter { sequence: row.sequence, committed: row.committed, is_retired: false }
     }
 
     /// Makes all further writes do nothing.
     pub(crate) fn retire(&mut self) {
-        self.state = State::Retired;
+        self.is_retired = true;
     }
 
     pub(crate) fn is_retired(&self) -> bool {
-        matches!(self.state, State::Retired)
+        self.is_retired
     }
 
     /// The sequence number of the next checkpoint.
@@ -72,7 +52,7 @@ impl RowWriter {
         checkpoint: &Checkpoint,
     ) -> Result<(), DiskError> {
         let mut tail = store.packs.table.state().row_tail(&checkpoint.partition);
-        if self.sequence == 0 && self.has_row() && store.env.is_standalone() {
+        if self.sequence == 0 && store.env.is_standalone() {
             // This is the first row of a new partition.
             tail.usage = Usage::Records;
         }
@@ -87,13 +67,9 @@ impl RowWriter {
         tail: RowTail,
     ) -> Result<(), DiskError> {
         assert!(checkpoint.sequence == self.next_sequence());
-        match &self.state {
-            State::Current => {}
-            State::Retired => return Ok(()),
-            // Boxed, or the future of each of thousands of rows would include this one's size.
-            State::Unimported(found) => Box::pin(import_late(store, found)).await?,
+        if self.is_retired {
+            return Ok(());
         }
-        self.state = State::Current;
         self.sequence += 1;
         let row = TableChange::Row(checkpoint.partition, Row::with_tail(checkpoint, tail));
         store.packs.table.commit([row]).await?;
@@ -101,14 +77,4 @@ impl RowWriter {
         store.env.counters.checkpoints.add(1);
         Ok(())
     }
-}
-
-/// Imports the file of one partition, for which the disk had no space at the open.
-async fn import_late(store: &Store, checkpoint: &Checkpoint) -> Result<(), DiskError> {
-    let row = TableChange::Row(checkpoint.partition, Row::of(checkpoint));
-    store.packs.table.commit([row]).await?;
-    let directory = partition_directory(&store.env.directory, &checkpoint.partition);
-    unless_missing(store.env.disk.remove(&directory.join(CHECKPOINT)).await)?;
-    // The row must not change while a power cut can bring the file back.
-    store.env.with_file_descriptor(async || store.env.disk.sync_directory(&directory).await).await
 }

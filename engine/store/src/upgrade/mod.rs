@@ -1,7 +1,52 @@
-//! Reads the files of release 0.1.0 that the table has replaced, and imports them. Nothing writes
-//! such files any more.
+//! Upgrades the files of release 0.1.0 (format 1) that the tables have replaced. Nothing writes
+//! such files any more. A shard imports its files before it opens any partition.
 
 pub(crate) mod checkpoint_file;
 pub(crate) mod promise_batches;
 pub(crate) mod replica_lists;
 pub(crate) mod rows;
+
+use std::io;
+use std::path::Path;
+
+use palisade_engine_io::disk::{Disk, DiskError, DiskOperation};
+
+use crate::jobs::recovery::error::OpenLogError;
+use crate::parts::files::file_io::FileIo;
+use crate::parts::files::layout::Layout;
+use crate::parts::files::streams::{CHECKPOINT, list_streams};
+
+/// The most that both copies of a shard's table take besides their rows, with their directories.
+const EMPTY_TABLE_BYTES: u64 = 1 << 20;
+
+/// Refuses a directory of format 1 whose tables would not fit on the disk. It changes nothing, so
+/// release 0.1.0 can still open the directory and free the space.
+pub async fn check_upgrade_space(
+    io: &FileIo,
+    directory: &Path,
+    shards: usize,
+) -> Result<(), OpenLogError> {
+    if Layout::find(io, directory).await?.is_some() {
+        return Ok(());
+    }
+    // A file has two slots, and a row is stored twice.
+    let mut row_bytes = 0;
+    let streams = list_streams(&io.disk, directory).await?.unwrap_or_default().streams;
+    for partition in streams.iter().flat_map(|stream| &stream.partitions) {
+        // The open reports a directory that cannot be listed, and imports nothing from it.
+        let entries = io.disk.list(&partition.path).await.unwrap_or_default();
+        let file = entries.iter().find(|entry| entry.name == CHECKPOINT);
+        row_bytes += file.map_or(0, |file| file.length_bytes);
+    }
+    if row_bytes == 0 {
+        return Ok(());
+    }
+    let needed = row_bytes + shards as u64 * EMPTY_TABLE_BYTES;
+    let free = io.disk.space(directory).await?.available_bytes;
+    if free >= needed {
+        return Ok(());
+    }
+    let text = format!("the upgrade from format 1 needs {needed} free bytes, and has {free}");
+    let source = io::Error::new(io::ErrorKind::StorageFull, text);
+    Err(DiskError::new(DiskOperation::Write, directory, None, source).into())
+}

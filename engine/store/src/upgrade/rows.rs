@@ -21,7 +21,7 @@ const REMOVED_AT_ONCE: usize = 16;
 
 impl Store {
     /// Gives a row to each partition with a checkpoint file, and adds the replicas without any
-    /// state to `found.missing`. On a full disk the files stay in use.
+    /// state to `found.missing`.
     pub(crate) async fn import(
         &self,
         found: &mut FoundStreams,
@@ -34,14 +34,8 @@ impl Store {
         let changes: Vec<_> =
             rows.chain(lost.iter().map(|(id, lost)| TableChange::Lost(*id, *lost))).collect();
         if !changes.is_empty() {
-            match table.commit(changes).await {
-                Ok(()) => found.partitions.iter_mut().for_each(FoundPartition::note_imported),
-                Err(error) if error.is_full() => {
-                    tracing::warn!(%error, "the disk is full: the import is postponed");
-                    found.is_import_postponed = true;
-                }
-                Err(error) => return Err(error.into()),
-            }
+            table.commit(changes).await?;
+            found.partitions.iter_mut().for_each(FoundPartition::note_imported);
         }
         let mut lost = lost;
         lost.extend(table.state().lost());

@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 use palisade_engine_format::Checkpoint;
 use palisade_engine_format::id::{PartitionId, PartitionName, SegmentId};
 use palisade_engine_io::disk::{
-    DirectoryEntry, Disk, DiskError, DiskFile, DiskOperation, OpenMode,
-};
+    DirectoryEntry, Disk, DiskError, DiskOperation, };
 
 use super::error::{OpenLogError, failed};
 use crate::log::recovery_report::Recovery;
@@ -21,6 +20,8 @@ pub struct FoundPartition {
     pub id: PartitionId,
     pub(super) directory: FoundDirectory,
     pub(super) checkpoint: Result<(RowWriter, Checkpoint), OpenLogError>,
+    /// The checkpoint is a row of the table, and not a file that has yet to be imported.
+    pub(super) has_row: bool,
     /// The report, if the partition was recovered together with the other packed ones.
     pub(super) recovery: Option<Recovery>,
 }
@@ -33,7 +34,7 @@ impl FoundPartition {
         checkpoint: Result<(RowWriter, Checkpoint), OpenLogError>,
     ) -> FoundPartition {
         let directory = FoundDirectory { path: path.to_owned(), entries, is_synced: false };
-        FoundPartition { id, directory, checkpoint, recovery: None }
+        FoundPartition { id, directory, checkpoint, has_row: false, recovery: None }
     }
 
     pub(super) fn unreadable(id: PartitionId, path: &Path, error: DiskError) -> FoundPartition {
@@ -52,10 +53,10 @@ impl FoundPartition {
         let Some(mut found) = found else {
             let path = partition_directory(&store.env.directory, &id);
             let directory = FoundDirectory { path, entries: Vec::new(), is_synced: true };
-            return FoundPartition { id, directory, checkpoint: Ok((writer, row)), recovery: None };
+            return FoundPartition { id, directory, checkpoint: Ok((writer, row)), has_row: true, recovery: None };
         };
         if !found.conflicts_with(&row) {
-            return FoundPartition { checkpoint: Ok((writer, row)), ..found };
+            return FoundPartition { checkpoint: Ok((writer, row)), has_row: true, ..found };
         }
         let text = "the shard's table has another state of this partition; move the file away";
         let path = found.path().join(CHECKPOINT);
@@ -87,8 +88,8 @@ impl FoundPartition {
 
     /// The checkpoint, if it is a row of the table.
     pub(crate) fn row(&self) -> Option<&Checkpoint> {
-        let (writer, checkpoint) = self.checkpoint.as_ref().ok()?;
-        writer.has_row().then_some(checkpoint)
+        let (_, checkpoint) = self.checkpoint.as_ref().ok()?;
+        self.has_row.then_some(checkpoint)
     }
 
     /// Returns whether the partition has a row and no files.
@@ -98,8 +99,8 @@ impl FoundPartition {
 
     /// The checkpoint, if it is a file of this partition.
     pub(crate) fn file_checkpoint(&self) -> Option<&Checkpoint> {
-        let (writer, checkpoint) = self.checkpoint.as_ref().ok()?;
-        (!writer.has_row() && checkpoint.partition == self.id).then_some(checkpoint)
+        let (_, checkpoint) = self.checkpoint.as_ref().ok()?;
+        (!self.has_row && checkpoint.partition == self.id).then_some(checkpoint)
     }
 
     pub(super) fn has_checkpoint_file(&self) -> bool {
@@ -129,11 +130,7 @@ impl FoundPartition {
 
     /// Records that the table has the checkpoint of this partition's file, if that is valid.
     pub(crate) fn note_imported(&mut self) {
-        if self.file_checkpoint().is_some()
-            && let Ok((writer, checkpoint)) = &mut self.checkpoint
-        {
-            *writer = RowWriter::of_row(checkpoint);
-        }
+        self.has_row |= self.file_checkpoint().is_some();
     }
 
     pub(super) fn note_recovered(&mut self, recovery: Recovery) {
@@ -156,8 +153,7 @@ pub(super) struct FoundDirectory {
     pub(super) path: PathBuf,
     /// Empty if the partition has no directory, or it cannot be listed.
     pub(super) entries: Vec<DirectoryEntry>,
-    /// Whether the directory and the checkpoint have been fsynced. A killed process may have left
-    /// them dirty.
+    /// Whether the directory has been fsynced. A killed process may have left it dirty.
     pub(super) is_synced: bool,
 }
 
@@ -166,16 +162,10 @@ impl FoundDirectory {
         !self.entries.is_empty()
     }
 
-    /// Fsyncs the checkpoint and the directory, so that a promise or truncation that is acted on
-    /// cannot be lost.
-    pub(super) async fn sync(&self, store: &Store, has_file: bool) -> Result<(), DiskError> {
+    /// Fsyncs the directory, so that a power cut brings no removed file back.
+    pub(super) async fn sync(&self, store: &Store) -> Result<(), DiskError> {
         if self.is_synced {
             return Ok(());
-        }
-        let checkpoint = self.path.join(CHECKPOINT);
-        let open = async || store.env.disk.open(&checkpoint, OpenMode::Read).await;
-        if has_file {
-            store.env.with_file_descriptor(open).await?.sync().await?;
         }
         let sync = async || store.env.disk.sync_directory(&self.path).await;
         store.env.with_file_descriptor(sync).await

@@ -18,7 +18,7 @@ use palisade_engine_io::disk::{DirectoryLook, Disk, DiskError, DiskOperation, Op
 use super::error::{OpenLogError, failed};
 use super::found::{FoundDirectory, FoundPartition, name_of};
 use super::recover::{Recovered, recover};
-use crate::jobs::import::checkpoint_file::decode_checkpoint_file;
+use crate::upgrade::checkpoint_file::decode_checkpoint_file;
 use crate::jobs::repair::file_audit::audit_segments;
 use crate::log::recovery_report::{Recovery, SetAside, SetAsideReason};
 use crate::log::row_writer::RowWriter;
@@ -55,8 +55,6 @@ pub struct FoundStreams {
     /// The partitions whose files are gone, each with the highest loss generation that it may have
     /// promised. In a standalone engine they are also in `partitions`, and fail to open.
     pub missing: BTreeMap<PartitionId, u64>,
-    /// Whether the disk had no space to import the files of release 0.1.0.
-    pub is_import_postponed: bool,
     /// Whether a partition was ever created in the data directory.
     pub had_streams: bool,
 }
@@ -168,9 +166,6 @@ pub(crate) async fn find_partition(
             found.directory.exists() || !row.closed.iter().all(|it| it.is_packed())
         });
         let mut found = FoundPartition::of_row(store, row, found);
-        if found.has_imported_file() {
-            found.remove_imported_file(store).await?;
-        }
         found.check_missing();
         return Ok(found);
     }
@@ -210,7 +205,7 @@ fn inspect_directories<'a>(
                 continue;
             }
             let checkpoint =
-                decode_checkpoint_file(path, content).map(|it| (RowWriter::of_file(&it), it));
+                decode_checkpoint_file(path, content).map(|it| (RowWriter::of_row(&it), it));
             if let Err(newer @ OpenLogError::Newer { .. }) = checkpoint {
                 return Err(newer);
             }
@@ -239,16 +234,15 @@ fn require_descriptors(inspections: Vec<DirectoryLook>) -> Result<Vec<DirectoryL
         .expect("one inspection ran out of descriptors"))
 }
 
-/// Makes the checkpoints and directories of all partitions durable with one sync per file system.
+/// Makes the directories of all partitions durable with one sync per file system.
 /// If that fails, each partition is fsynced on open, which attributes the error.
 async fn sync_together(store: &Store, found: &mut [&mut FoundPartition]) {
     // Some directories may be on other file systems.
     let mut file_systems = BTreeMap::new();
     for found in found.iter().filter(|found| found.checkpoint.is_ok()) {
         let directory = &found.directory;
-        // An import has removed the checkpoint file of a partition with a row.
-        let is_there = |name: &str| (name == CHECKPOINT) == found.row().is_none();
-        let file = directory.entries.iter().find(|entry| is_there(&entry.name));
+        // The import has removed the checkpoint file.
+        let file = directory.entries.iter().find(|entry| entry.name != CHECKPOINT);
         let path =
             || file.map_or(store.env.directory.join(IDENTITY), |it| directory.path.join(&it.name));
         file_systems.entry(file.map(|entry| entry.file_system)).or_insert_with(path);
@@ -270,9 +264,9 @@ impl StoredLog {
     ) -> LocalBoxFuture<'static, Result<Opened, OpenLogError>> {
         Box::pin(async move {
             let is_only_a_row = found.is_only_a_row();
-            let FoundPartition { id, directory, checkpoint, recovery } = found;
+            let FoundPartition { id, directory, checkpoint, has_row, recovery } = found;
             let (mut writer, mut checkpoint) = checkpoint?;
-            if checkpoint.partition != id {
+            if !has_row || checkpoint.partition != id {
                 return Err(OpenLogError::set_aside(&directory.path, SetAsideReason::UnknownFile));
             }
             let is_raised = store.recoverer.found_promises.raise_promise(&mut checkpoint);
@@ -318,7 +312,7 @@ async fn open_files(
 ) -> Result<(Checkpoint, Option<Recovery>, Vec<SetAside>), OpenLogError> {
     let directory = &found.path;
     let failed = |error| failed(directory, error);
-    found.sync(store, !writer.has_row()).await.map_err(failed)?;
+    found.sync(store).await.map_err(failed)?;
     found.remove_recycled(store).await.map_err(failed)?;
     let is_whole = match found.is_whole(&checkpoint) {
         // An empty file takes its place. Recovery reports the lost tail, and the owner sends it

@@ -11,7 +11,7 @@ use palisade_engine_io::disk::{Disk, DiskError};
 use tokio::sync::{Mutex, MutexGuard};
 
 use crate::environment::ShardEnv;
-use crate::jobs::import::promise_batches::FoundPromises;
+use crate::upgrade::promise_batches::FoundPromises;
 use crate::parts::files::resource_wait::DescriptorWait;
 use crate::parts::journal::{JournalFault, Replay, ReplayError, replay};
 

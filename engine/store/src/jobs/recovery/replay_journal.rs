@@ -25,7 +25,7 @@ use palisade_engine_io::disk::{Disk, DiskError, OpenMode};
 
 use super::error::{OpenLogError, failed};
 use super::spare_segment::SpareSegment;
-use crate::jobs::import::checkpoint_file::decode_checkpoint_file;
+use crate::upgrade::checkpoint_file::decode_checkpoint_file;
 use crate::log::journaling::backlog::WRITE_BACK_BYTES;
 use crate::log::recovery_report::{LostRecords, Recovery, SetAside, SetAsideReason};
 use crate::log::segment_set::closed_writer::ClosedWriter;
