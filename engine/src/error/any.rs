@@ -283,7 +283,9 @@ fn of_state(error: &StateError) -> Class {
         E::Open(error) => return of_create(error),
         E::Mismatch { .. } | E::Locked { .. } | E::InUse => ErrorKind::Conflict,
         E::Full { .. } => ErrorKind::Exhausted,
-        E::Undecodable { .. } | E::SnapshotMissing { .. } => ErrorKind::Unreadable,
+        E::Undecodable { .. } | E::UndecodableTransaction { .. } | E::SnapshotMissing { .. } => {
+            ErrorKind::Unreadable
+        }
         E::TooLarge { .. }
         | E::HasRetention
         | E::HasTransactions

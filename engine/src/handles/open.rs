@@ -21,7 +21,10 @@ use palisade_engine_io::transport::Transport;
 use palisade_engine_io::{
     Environment, FailedSyncs, ShardMain, StartError, SystemClock, ThreadOptions, UnflushedSyncs,
 };
-use palisade_engine_store::{FileBudget, FileIo, JournalFault, OpenLogError, ParentSyncs, SetAside, reshard, check_upgrade_space};
+use palisade_engine_store::{
+    FileBudget, FileIo, JournalFault, OpenLogError, ParentSyncs, SetAside, check_upgrade_space,
+    reshard,
+};
 use rustix::process::{Resource, getrlimit};
 use tokio::sync::oneshot;
 

@@ -77,6 +77,13 @@ pub enum StateError {
         /// The offset of the batch, or of the snapshot that it follows.
         offset: Offset,
     },
+    /// The coordinator's entry for a transactional id cannot be decoded. A newer release may have
+    /// written it.
+    #[error("the state of the transactional id {name:?} cannot be decoded")]
+    UndecodableTransaction {
+        /// The transactional id.
+        name: String,
+    },
     /// The log was trimmed past its last snapshot, so the state cannot be rebuilt.
     #[error("the log starts at {log_start}, after the last snapshot of its state")]
     SnapshotMissing {

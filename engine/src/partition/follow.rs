@@ -24,7 +24,7 @@ use super::schedule::task_flags::Task;
 use super::state::follower::Follower;
 use super::state::follower_backlog::{Entry, PendingMessage, for_reserve};
 use super::state::role::StepDown;
-use super::transactions::{Participant, Replayer};
+use super::transactions::{JoinedLog, Replayer};
 use super::truncate::TruncationRequest;
 use crate::replica::outbox::Outbox;
 
@@ -157,7 +157,7 @@ impl PartitionLog {
                     break;
                 }
                 Step::PrepareTransactions(epoch) => {
-                    let prepare = async |log: &Rc<Self>| Participant(log.clone()).prepare().await;
+                    let prepare = async |log: &Rc<Self>| JoinedLog(log.clone()).prepare().await;
                     self.change_in_background(epoch, prepare);
                     break;
                 }

@@ -53,7 +53,7 @@ pub(crate) use gate::state::GateState;
 pub use gate::state::Renewal;
 pub(crate) use log::PartitionLog;
 pub use transactions::OpenTransaction;
-pub(crate) use transactions::{DueList, Participant, Replayer, as_append_error};
+pub(crate) use transactions::{DueList, JoinedLog, Replayer, as_append_error};
 pub(crate) use usage::UsageKeeper;
 
 pub(crate) use read::Available;

@@ -17,8 +17,8 @@ use super::record::Slot;
 use super::request::Reply;
 use super::shard::Shard;
 use crate::partition::{
-    AppendError, CompactionStatus, Compactor, DueList, EpochEnd, Freshness, Isolation, LogBounds,
-    OpenTransaction, Participant,
+    AppendError, CompactionStatus, Compactor, DueList, EpochEnd, Freshness, Isolation, JoinedLog,
+    LogBounds, OpenTransaction,
 };
 
 /// A question about one partition, with its reply channel.
@@ -79,13 +79,13 @@ impl Shard {
             }
             Query::ProducerEntries(reply) => drop(reply.send(Ok(log.producer_entries()))),
             Query::Ticket(named, reply) => {
-                self.answer(reply, async move { Participant(log).ticket(named).await });
+                self.answer(reply, async move { JoinedLog(log).ticket(named).await });
             }
             Query::TakesData(terms, producer, reply) => {
-                drop(reply.send(Ok(Participant(log).takes_data(terms, producer))));
+                drop(reply.send(Ok(JoinedLog(log).takes_data(terms, producer))));
             }
-            Query::DueAbortList(reply) => drop(reply.send(Participant(log).take_list())),
-            Query::OpenTransactions(reply) => drop(reply.send(Participant(log).open())),
+            Query::DueAbortList(reply) => drop(reply.send(JoinedLog(log).take_list())),
+            Query::OpenTransactions(reply) => drop(reply.send(JoinedLog(log).open())),
         }
     }
 }

@@ -10,11 +10,12 @@ use palisade_engine_format::transaction::{Decision, TransactionId};
 use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::commit_hold::{CommitHold, Held};
-use super::finisher::{Command, Finished, Finisher};
+use super::endings::Finished;
+use super::finisher::{Command, Finisher};
 use super::ledger::{self, Ledger, TransactionStatus};
 use super::participants::Participant;
 pub use super::participants::Participants;
-pub use super::record::{Joining, Outcome, Renewal};
+pub use super::record::{Joining, Outcome, SessionRule};
 use super::record::{Moment, Phase, Record, Session};
 use super::{ID_BYTES_MAX, TIMEOUT_MAX, TransactionError};
 use crate::handles::Partition;
@@ -26,7 +27,7 @@ use crate::partition::Freshness;
 
 /// A handle to a coordinator, which runs until it is closed or its last handle is dropped.
 #[derive(Clone, Debug)]
-pub struct Coordinator {
+pub struct TransactionCoordinator {
     pub(super) table: TableHandle,
     pub(super) log: Partition,
     /// It has one command for each request in flight.
@@ -47,9 +48,9 @@ pub struct Requester {
 
 /// Lets the caller wait until a decision has reached all participants.
 #[derive(Debug)]
-pub struct Delivery(Option<oneshot::Receiver<Finished>>);
+pub struct PendingEnd(Option<oneshot::Receiver<Finished>>);
 
-impl Delivery {
+impl PendingEnd {
     /// Waits for the next attempt.
     pub async fn wait(self) -> Result<(), TransactionError> {
         match self.0 {
@@ -79,16 +80,17 @@ enum Joined {
 /// The result of a rule: its answer, and the changes beside those of the record.
 type Ruled<T> = Result<(T, Vec<(Vec<u8>, Option<Vec<u8>>)>), TransactionError>;
 
-impl Coordinator {
+impl TransactionCoordinator {
     /// Loads the state, and goes on with the transactions that it has.
     pub async fn open(
         log: Partition,
         participants: Arc<dyn Participants>,
-    ) -> Result<Coordinator, StateError> {
+    ) -> Result<TransactionCoordinator, StateError> {
         let table = TableHandle::start(&log, Purpose::Transactions).await?;
         let (finisher, commands) = mpsc::unbounded_channel();
         let hold = Arc::new(CommitHold::new(table.clone(), log.clone()));
-        let coordinator = Coordinator { table, log, finisher, hold, has_work: Arc::default() };
+        let coordinator =
+            TransactionCoordinator { table, log, finisher, hold, has_work: Arc::default() };
         let finisher = Finisher::new(&coordinator, participants);
         coordinator.log.spawn(move |runtime| finisher.run(runtime, commands));
         Ok(coordinator)
@@ -104,7 +106,7 @@ impl Coordinator {
         own: Option<Session>,
         owner: String,
         is_deleted: impl FnOnce(&str) -> bool + Send + 'static,
-    ) -> Result<(Session, Delivery), TransactionError> {
+    ) -> Result<(Session, PendingEnd), TransactionError> {
         if !(1..=ID_BYTES_MAX).contains(&requester.name.len()) {
             return Err(TransactionError::BadId);
         }
@@ -179,8 +181,8 @@ impl Coordinator {
         requester: Requester,
         session: Session,
         decision: Decision,
-        renewal: Renewal,
-    ) -> Result<(Outcome, Delivery), TransactionError> {
+        renewal: SessionRule,
+    ) -> Result<(Outcome, PendingEnd), TransactionError> {
         loop {
             let hold = self.hold.clone();
             let decided = self.change(requester.clone(), move |record, _, moment| {
@@ -210,7 +212,7 @@ impl Coordinator {
         &self,
         requester: Requester,
         id: TransactionId,
-    ) -> Result<(Option<Decision>, Delivery), TransactionError> {
+    ) -> Result<(Option<Decision>, PendingEnd), TransactionError> {
         self.change(requester, move |record, _, moment| {
             Ok((record.as_mut().and_then(|record| record.abort(id, moment)), Vec::new()))
         })
@@ -221,7 +223,7 @@ impl Coordinator {
     pub(super) async fn delivery(
         &self,
         requester: Requester,
-    ) -> Result<Delivery, TransactionError> {
+    ) -> Result<PendingEnd, TransactionError> {
         Ok(self.change(requester, |_, _, _| Ok(((), Vec::new()))).await?.1)
     }
 
@@ -276,7 +278,7 @@ impl Coordinator {
         &self,
         Requester { name, user }: Requester,
         rule: impl FnOnce(&mut Option<Record>, Ledger<'_>, Moment) -> Ruled<T> + Send + 'static,
-    ) -> Result<(T, Delivery), TransactionError> {
+    ) -> Result<(T, PendingEnd), TransactionError> {
         let finisher = self.finisher.clone();
         let has_work = self.has_work.clone();
         let moment = self.moment();
@@ -289,7 +291,7 @@ impl Coordinator {
             }
             let mut record = before.clone();
             let (answer, mut changes) = rule(&mut record, ledger, moment)?;
-            let Some(record) = record else { return Ok((answer, Delivery(None))) };
+            let Some(record) = record else { return Ok((answer, PendingEnd(None))) };
             changes.extend(ledger.replacing(&name, before.as_ref(), &record));
             ledger::write(task, &changes, moment.now, moment.fresh_producer)?;
             if record.is_unfinished() {
@@ -301,7 +303,7 @@ impl Coordinator {
                 drop(finisher.send(Command::Finish { name, id: record.transaction, reply }));
                 finished
             });
-            Ok((answer, Delivery(finished)))
+            Ok((answer, PendingEnd(finished)))
         };
         self.table.run(job).await?
     }

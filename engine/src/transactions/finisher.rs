@@ -2,7 +2,7 @@
 //! it, aborts the transactions that have exceeded their timeout, and forgets idle ids.
 
 use std::cell::Cell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -12,14 +12,14 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, select};
 use futures_util::stream::{self, FuturesUnordered, StreamExt};
-use palisade_engine_format::id::PartitionId;
 use palisade_engine_format::transaction::{Decision, TransactionId};
 use palisade_engine_io::runtime::Runtime;
 use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::TransactionError;
 use super::commit_hold::CommitHold;
-use super::coordinator::{Coordinator, Renewal, Requester};
+use super::coordinator::{Requester, SessionRule, TransactionCoordinator};
+use super::endings::{Delivered, Endings, Finished};
 use super::ledger::{self, Ledger, TransactionStatus};
 use super::participants::Participants;
 use super::record::{Phase, Session};
@@ -35,27 +35,17 @@ const SWEEP_EVERY: Duration = Duration::from_secs(3600);
 /// The most ends of one transaction in flight.
 const ENDS_AT_ONCE: usize = 1024;
 
-pub(super) type Finished = Result<(), TransactionError>;
-
 #[derive(Debug)]
 pub(super) enum Command {
     /// Deliver the decision of a transaction once it is committed, and report the next attempt.
     Finish { name: String, id: TransactionId, reply: oneshot::Sender<Finished> },
     /// Abort a transaction that its producer has dropped, which may have been the last handle.
-    Abandon { coordinator: Box<Coordinator>, name: String, session: Session },
-}
-
-/// The progress of one decided transaction.
-#[derive(Default)]
-struct Ending {
-    waiters: Vec<oneshot::Sender<Finished>>,
-    /// The participants that have its end. `None` while an attempt is running.
-    delivered: Option<BTreeSet<PartitionId>>,
+    Abandon { coordinator: Box<TransactionCoordinator>, name: String, session: Session },
 }
 
 /// What a piece of background work reports.
 enum Done {
-    Attempt(TransactionId, BTreeSet<PartitionId>, Finished),
+    Attempt(TransactionId, Delivered, Finished),
     /// An attempt has found its transaction open, because the disk has refused the decision.
     Undecided(String, TransactionId),
     /// The disk has refused the abort of a dropped transaction.
@@ -63,7 +53,7 @@ enum Done {
     Tick {
         is_idle: bool,
     },
-    Other,
+    Abandoned,
 }
 
 pub(super) struct Finisher {
@@ -79,7 +69,10 @@ pub(super) struct Finisher {
 }
 
 impl Finisher {
-    pub(super) fn new(coordinator: &Coordinator, participants: Arc<dyn Participants>) -> Finisher {
+    pub(super) fn new(
+        coordinator: &TransactionCoordinator,
+        participants: Arc<dyn Participants>,
+    ) -> Finisher {
         Finisher {
             table: coordinator.table.clone(),
             log: coordinator.log.clone(),
@@ -96,7 +89,7 @@ impl Finisher {
         runtime: Rc<dyn Runtime>,
         mut commands: mpsc::UnboundedReceiver<Command>,
     ) {
-        let mut endings = BTreeMap::<TransactionId, Ending>::new();
+        let mut endings = Endings::default();
         let mut not_abandoned = BTreeMap::new();
         let mut work = FuturesUnordered::new();
         work.push(self.tick(Box::pin(async {})));
@@ -106,41 +99,30 @@ impl Finisher {
                 _ = self.table.task().closed() => return,
                 Some(done) = work.next() => match done {
                     Done::Attempt(id, delivered, finished) => {
-                        let ending = endings.remove(&id).expect("its attempt was running");
-                        for waiter in ending.waiters {
-                            drop(waiter.send(finished.clone()));
-                        }
+                        endings.attempted(id, delivered, &finished);
                         self.hold.wake();
-                        if finished.is_err() {
-                            let delivered = Some(delivered);
-                            endings.insert(id, Ending { waiters: Vec::new(), delivered });
-                        }
                     }
                     Done::Undecided(name, id) => {
-                        let mut ending = endings.remove(&id).expect("its attempt was running");
-                        // A later decision may have joined the attempt after its read.
-                        ending.waiters.retain(|waiter| !waiter.is_closed());
-                        if !ending.waiters.is_empty() {
-                            endings.insert(id, ending);
-                            work.push(self.attempt(name, id, BTreeSet::new()));
+                        if endings.found_undecided(id) {
+                            work.push(self.attempt(name, id, Delivered::new()));
                         }
                     }
                     Done::NotAbandoned(name, session) => _ = not_abandoned.insert(name, session),
                     Done::Tick { is_idle } => {
                         for (name, session) in std::mem::take(&mut not_abandoned) {
-                            self.coordinator().inspect(|it| it.abandon(name, session));
+                            if let Some(coordinator) = self.coordinator() {
+                                coordinator.abandon(name, session);
+                            }
                         }
                         work.push(self.tick(self.rest(runtime.clone(), is_idle)));
                     }
-                    Done::Other => {}
+                    Done::Abandoned => {}
                 },
                 command = commands.recv() => match command {
                     Some(Command::Finish { name, id, reply }) => {
-                        let new = || Ending { waiters: Vec::new(), delivered: Some([].into()) };
-                        let ending = endings.entry(id).or_insert_with(new);
-                        ending.waiters.retain(|waiter| !waiter.is_closed());
-                        ending.waiters.push(reply);
-                        work.extend(ending.delivered.take().map(|it| self.attempt(name, id, it)));
+                        if let Some(delivered) = endings.wait(id, reply) {
+                            work.push(self.attempt(name, id, delivered));
+                        }
                     }
                     Some(Command::Abandon { coordinator, name, session }) => {
                         work.push(Box::pin(abandon(*coordinator, name, session)));
@@ -151,9 +133,9 @@ impl Finisher {
         }
     }
 
-    fn coordinator(&self) -> Option<Coordinator> {
+    fn coordinator(&self) -> Option<TransactionCoordinator> {
         let finisher = self.commands.upgrade()?;
-        Some(Coordinator {
+        Some(TransactionCoordinator {
             table: self.table.clone(),
             log: self.log.clone(),
             finisher,
@@ -166,12 +148,13 @@ impl Finisher {
         &self,
         name: String,
         id: TransactionId,
-        mut delivered: BTreeSet<PartitionId>,
+        mut delivered: Delivered,
     ) -> LocalBoxFuture<'_, Done> {
         Box::pin(async move {
             // The read returns once the decision is committed, after which no owner changes it.
             let asked = name.clone();
-            let status = self.table.read(Freshness::Known, move |it| Ledger(it).status(&asked));
+            let status =
+                self.table.read(Freshness::Known, move |table| Ledger(table).status(&asked));
             let finished = match status.await.flatten() {
                 Ok(Some(status)) if status.transaction == id => match status.phase {
                     Phase::Open => return Done::Undecided(name, id),
@@ -190,10 +173,12 @@ impl Finisher {
         &self,
         TransactionStatus { name, transaction: id, mut participants, .. }: TransactionStatus,
         decision: Decision,
-        delivered: &mut BTreeSet<PartitionId>,
+        delivered: &mut Delivered,
     ) -> Finished {
         participants.retain(|participant| !delivered.contains(&participant.id));
-        let end = |it| self.participants.end(it, id, decision).map(move |ended| (it, ended));
+        let end = |participant| {
+            self.participants.end(participant, id, decision).map(move |ended| (participant, ended))
+        };
         let mut ends = stream::iter(&participants).map(end).buffer_unordered(ENDS_AT_ONCE);
         let mut failure = None;
         while let Some((participant, ended)) = ends.next().await {
@@ -277,10 +262,10 @@ impl Finisher {
     }
 }
 
-async fn abandon(coordinator: Coordinator, name: String, session: Session) -> Done {
+async fn abandon(coordinator: TransactionCoordinator, name: String, session: Session) -> Done {
     let requester = Requester { name: name.clone(), user: None };
     let abort = async {
-        let aborted = coordinator.end(requester, session, Decision::Abort, Renewal::NewSession);
+        let aborted = coordinator.end(requester, session, Decision::Abort, SessionRule::NewSession);
         aborted.await?.1.wait().await
     };
     match abort.await {
@@ -290,5 +275,5 @@ async fn abandon(coordinator: Coordinator, name: String, session: Session) -> Do
         Err(error) => tracing::debug!(%error, "a dropped transaction has not ended yet"),
         Ok(()) => {}
     }
-    Done::Other
+    Done::Abandoned
 }

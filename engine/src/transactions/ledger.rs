@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use palisade_engine_format::WallTime;
-use palisade_engine_format::id::Offset;
 use palisade_engine_format::transaction::TransactionId;
 
 use super::participants::{Participant, StoredParticipants};
@@ -61,7 +60,7 @@ pub(super) struct Ledger<'a>(pub(super) &'a Table);
 impl Ledger<'_> {
     pub(super) fn record(self, name: &str) -> Result<Option<Record>, StateError> {
         let value = self.0.get(&key(RECORD, name));
-        value.map(|value| Record::decode(value).ok_or_else(undecodable)).transpose()
+        value.map(|value| Record::decode(value).ok_or_else(|| undecodable(name))).transpose()
     }
 
     pub(super) fn status(self, name: &str) -> Result<Option<TransactionStatus>, StateError> {
@@ -76,7 +75,7 @@ impl Ledger<'_> {
             phase,
             since,
             timeout,
-            participants: participants.ok_or_else(undecodable)?,
+            participants: participants.ok_or_else(|| undecodable(name))?,
         }))
     }
 
@@ -110,6 +109,9 @@ impl Ledger<'_> {
         before: Option<&Record>,
         new: &Record,
     ) -> Vec<Change> {
+        if let Some(before) = before {
+            assert!(new.may_follow(before), "T1: {name:?} goes from {before:?} to {new:?}");
+        }
         let mut changes = Vec::new();
         if before != Some(new) {
             changes.push((key(RECORD, name), Some(new.encode())));
@@ -216,7 +218,6 @@ fn key(letter: u8, name: &str) -> Vec<u8> {
     [&[letter], name.as_bytes()].concat()
 }
 
-/// The table does not remember which batch a value came from.
-fn undecodable() -> StateError {
-    StateError::Undecodable { offset: Offset::ZERO }
+fn undecodable(name: &str) -> StateError {
+    StateError::UndecodableTransaction { name: name.to_owned() }
 }

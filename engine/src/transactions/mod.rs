@@ -37,6 +37,7 @@
 pub(crate) mod commit_hold;
 #[doc(hidden)]
 pub mod coordinator;
+mod endings;
 mod error;
 mod finisher;
 mod ledger;

@@ -16,7 +16,7 @@ use palisade_engine_format::transaction::{Decision, TransactionId};
 use palisade_engine_format::usage::{Purpose, Usage};
 
 use super::commit_hold::Held;
-use super::coordinator::{Coordinator, Renewal, Requester};
+use super::coordinator::{Requester, SessionRule, TransactionCoordinator};
 use super::participants::{Participant, Participants};
 use super::{Phase, TransactionError, TransactionStatus};
 use crate::groups::Groups;
@@ -27,7 +27,7 @@ const OWN_STREAM: &str = "__transactions";
 
 /// The open coordinator of each log. None of them keeps the engine open.
 #[derive(Default)]
-struct OwnCoordinators(tokio::sync::Mutex<BTreeMap<PartitionId, Coordinator>>);
+struct OwnCoordinators(tokio::sync::Mutex<BTreeMap<PartitionId, TransactionCoordinator>>);
 
 /// Set while the engine opens, when no producer can have an append in flight.
 #[derive(Default)]
@@ -60,14 +60,16 @@ pub(crate) async fn end_last_run(engine: &Engine) {
 }
 
 /// Returns the coordinator for new transactions.
-pub(super) async fn coordinator(engine: &Engine) -> Result<Coordinator, TransactionError> {
+pub(super) async fn coordinator(
+    engine: &Engine,
+) -> Result<TransactionCoordinator, TransactionError> {
     if !engine.is_standalone() {
         return Err(TransactionError::StandaloneOnly);
     }
     coordinator_of(engine, &format!("{OWN_STREAM}/0").parse().expect("the name is valid")).await
 }
 
-/// Holds the commits of each open coordinator; see [`Coordinator::hold_commits`].
+/// Holds the commits of each open coordinator; see [`TransactionCoordinator::hold_commits`].
 pub(crate) async fn hold_commits(
     engine: &Engine,
     length: Duration,
@@ -87,7 +89,7 @@ pub(crate) async fn hold_commits(
 async fn coordinator_of(
     engine: &Engine,
     name: &PartitionName,
-) -> Result<Coordinator, TransactionError> {
+) -> Result<TransactionCoordinator, TransactionError> {
     let engine = engine.detached();
     let coordinators = engine.component::<OwnCoordinators>();
     let mut open = coordinators.0.lock().await;
@@ -99,7 +101,8 @@ async fn coordinator_of(
         known.close().await;
     }
     let id = log.id();
-    let coordinator = Coordinator::open(log, Arc::new(LocalParticipants(engine))).await?;
+    let coordinator =
+        TransactionCoordinator::open(log, Arc::new(LocalParticipants(engine))).await?;
     if let Err(error) = end_unfinished(&coordinator).await {
         coordinator.close().await;
         return Err(error);
@@ -109,12 +112,13 @@ async fn coordinator_of(
 }
 
 /// A transaction that cannot be ended now, for example on a full disk, is ended in the background.
-async fn end_unfinished(coordinator: &Coordinator) -> Result<(), TransactionError> {
+async fn end_unfinished(coordinator: &TransactionCoordinator) -> Result<(), TransactionError> {
     let unfinished = coordinator.list(false, String::new(), usize::MAX).await?;
     let end = async |TransactionStatus { name, session, phase, .. }| {
         let requester = Requester { name: name.clone(), user: None };
         // A decided transaction keeps its decision.
-        let renewal = if phase == Phase::Open { Renewal::NewSession } else { Renewal::KeepSession };
+        let renewal =
+            if phase == Phase::Open { SessionRule::NewSession } else { SessionRule::KeepSession };
         let decided = coordinator.end(requester, session, Decision::Abort, renewal).await;
         if decided.is_err() && phase == Phase::Open {
             coordinator.abandon(name, session);

@@ -8,7 +8,7 @@ use palisade_engine_format::transaction::{Decision, TransactionId};
 use palisade_engine_format::{Producer, RecordBatch};
 use palisade_engine_protocol::{AppendOptions, Sequences};
 
-use super::coordinator::{Delivery, Joining, Outcome, Renewal, Requester};
+use super::coordinator::{Joining, Outcome, PendingEnd, Requester, SessionRule};
 use super::participants::Participant;
 use super::{Session, TransactionError, Transactions};
 use crate::groups::{GroupError, Groups};
@@ -106,11 +106,11 @@ impl TransactionalProducer {
     async fn decide(
         &mut self,
         decision: Decision,
-    ) -> Result<(Outcome, Delivery), TransactionError> {
+    ) -> Result<(Outcome, PendingEnd), TransactionError> {
         let coordinator = &self.transactions.coordinator;
         let requester = self.requester.clone();
         let decided =
-            coordinator.end(requester, self.session, decision, Renewal::NewSession).await?;
+            coordinator.end(requester, self.session, decision, SessionRule::NewSession).await?;
         self.session = decided.0.next;
         self.has_begun = false;
         Ok(decided)

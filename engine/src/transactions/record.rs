@@ -90,7 +90,7 @@ pub enum Joining {
 
 /// Whether a producer keeps its session from one transaction to the next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Renewal {
+pub enum SessionRule {
     /// As in Kafka before KIP-890. A late request can then reach the next transaction.
     KeepSession,
     /// The end of a transaction fences its late requests.
@@ -205,7 +205,7 @@ impl Record {
         &mut self,
         session: Session,
         wanted: Decision,
-        renewal: Renewal,
+        renewal: SessionRule,
         moment: Moment,
     ) -> Result<Outcome, TransactionError> {
         let mut has_expired = false;
@@ -216,9 +216,11 @@ impl Record {
                 Decision::Abort
             }
             _ if session != self.session => return Err(TransactionError::Fenced),
-            (_, Phase::Idle, Renewal::KeepSession) => return Err(TransactionError::NotOpen),
-            (_, Phase::Ending(decision) | Phase::Ended(decision), Renewal::KeepSession) => decision,
-            (_, phase, Renewal::NewSessionUnlessEmpty)
+            (_, Phase::Idle, SessionRule::KeepSession) => return Err(TransactionError::NotOpen),
+            (_, Phase::Ending(decision) | Phase::Ended(decision), SessionRule::KeepSession) => {
+                decision
+            }
+            (_, phase, SessionRule::NewSessionUnlessEmpty)
                 if phase != Phase::Open && wanted == Decision::Commit =>
             {
                 return Err(TransactionError::NotOpen);
@@ -228,7 +230,7 @@ impl Record {
                 if self.phase == Phase::Open {
                     self.phase = Phase::Ending(wanted);
                 }
-                if renewal != Renewal::KeepSession {
+                if renewal != SessionRule::KeepSession {
                     self.advance(moment);
                     self.previous = Some((session, Succession::Decided(wanted)));
                 }
@@ -277,6 +279,19 @@ impl Record {
     pub(super) fn complete(&mut self) {
         if let Phase::Ending(decision) = self.phase {
             self.phase = Phase::Ended(decision);
+        }
+    }
+
+    /// Returns whether the step from `before` to this record keeps T1: a decision never changes,
+    /// and is not forgotten before every participant has it.
+    pub(super) fn may_follow(&self, before: &Record) -> bool {
+        match (before.phase, self.phase) {
+            _ if self.transaction != before.transaction => !before.is_unfinished(),
+            (Phase::Ending(decided), Phase::Ending(now) | Phase::Ended(now))
+            | (Phase::Ended(decided), Phase::Ended(now)) => decided == now,
+            (Phase::Idle | Phase::Ended(_), Phase::Idle)
+            | (Phase::Open, Phase::Open | Phase::Ending(_)) => true,
+            _ => false,
         }
     }
 

@@ -2,7 +2,7 @@
 
 use palisade_engine_format::transaction::Decision::{Abort, Commit};
 
-use super::Renewal::{KeepSession, NewSession};
+use super::SessionRule::{KeepSession, NewSession};
 use super::*;
 
 const TIMEOUT: Duration = Duration::from_micros(50);
@@ -127,7 +127,7 @@ fn operator_aborts_only_the_open_transaction_that_was_named() {
     open.join(session, Joining::Begin, moment.now).unwrap();
     let id = open.transaction;
     let mut committed = open.clone();
-    committed.decide(session, Decision::Commit, Renewal::NewSession, moment).unwrap();
+    committed.decide(session, Decision::Commit, SessionRule::NewSession, moment).unwrap();
     let before = (open.clone(), committed.clone());
 
     assert_eq!(open.abort(earlier, moment), None);
@@ -135,7 +135,7 @@ fn operator_aborts_only_the_open_transaction_that_was_named() {
     assert_eq!((&open, &committed), (&before.0, &before.1));
     assert_eq!([open.abort(id, moment), open.abort(id, moment)], [Some(Decision::Abort); 2]);
 
-    let late = open.decide(session, Decision::Commit, Renewal::NewSession, moment);
+    let late = open.decide(session, Decision::Commit, SessionRule::NewSession, moment);
     assert!(matches!(late, Err(TransactionError::Fenced)));
     committed.complete();
     committed.restart(None, Duration::from_secs(60), moment).unwrap();

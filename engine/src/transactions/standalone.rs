@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::coordinator::{Coordinator, Requester};
+use super::coordinator::{Requester, TransactionCoordinator};
 use super::producer::TransactionalProducer;
 use super::{TIMEOUT_DEFAULT, TransactionError, TransactionStatus, own_coordinators};
 use crate::handles::Engine;
@@ -11,7 +11,7 @@ use crate::handles::Engine;
 /// engine open.
 #[derive(Clone, Debug)]
 pub struct Transactions {
-    pub(super) coordinator: Coordinator,
+    pub(super) coordinator: TransactionCoordinator,
     pub(super) engine: Engine,
 }
 

@@ -48,8 +48,6 @@ pub use environment::{ShardEnv, StoreSetup};
 pub use error::{ChangeError, ReadError};
 pub use gauge::Gauge;
 pub use jobs::compaction::{CompactionError, DirtySegments, OpaqueFormat, Pass, RecordKey};
-pub use upgrade::check_upgrade_space;
-pub use upgrade::replica_lists::{ReplicaListError, listed_replicas, replica_lists};
 pub use jobs::recovery::error::OpenLogError;
 pub use jobs::recovery::found::FoundPartition;
 pub use jobs::recovery::open::find_partitions;
@@ -129,3 +127,5 @@ pub use settings::{
 };
 pub use signal::Signal;
 pub use store::Store;
+pub use upgrade::check_upgrade_space;
+pub use upgrade::replica_lists::{ReplicaListError, listed_replicas, replica_lists};

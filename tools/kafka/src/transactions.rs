@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use palisade_engine::keyed::StateError;
-use palisade_engine::transactions::coordinator::{Coordinator, Joining, Requester};
+use palisade_engine::transactions::coordinator::{Joining, Requester, TransactionCoordinator};
 use palisade_engine::transactions::{Decision, Participant, Phase, Session, TransactionError};
 use palisade_sidecar::client::{DataError, TransactionCalls};
 use palisade_sidecar::types::{TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM};
@@ -71,7 +71,7 @@ pub(crate) async fn create_coordinators(cluster: &Cluster) -> Result<(), Failure
 pub(crate) async fn coordinate<T, F: Future<Output = Result<T, TransactionError>>>(
     cluster: &Cluster,
     name: &str,
-    work: impl FnOnce(Coordinator) -> F,
+    work: impl FnOnce(TransactionCoordinator) -> F,
 ) -> Result<T, ErrorCode> {
     in_partition(cluster, TransactionCalls::partition_of(name), work).await
 }
@@ -102,7 +102,7 @@ pub(crate) async fn join(
 pub(crate) async fn in_partition<T, F: Future<Output = Result<T, TransactionError>>>(
     cluster: &Cluster,
     partition: u32,
-    work: impl FnOnce(Coordinator) -> F,
+    work: impl FnOnce(TransactionCoordinator) -> F,
 ) -> Result<T, ErrorCode> {
     let coordinator = cluster.node.transactions().coordinator(partition);
     let working = work(coordinator.or(Err(ErrorCode::NOT_COORDINATOR))?);

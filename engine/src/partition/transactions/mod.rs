@@ -8,5 +8,5 @@ mod replay;
 pub(crate) use aborted::{AbortSearch, ListCache};
 pub use participant::OpenTransaction;
 pub(crate) use participant::as_append_error;
-pub(crate) use participant::{DueList, Participant};
+pub(crate) use participant::{DueList, JoinedLog};
 pub(crate) use replay::{REPLAY_RETRY_AFTER, Replayer};

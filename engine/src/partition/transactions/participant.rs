@@ -7,7 +7,7 @@ use palisade_engine_format::RecordBatch;
 use palisade_engine_format::id::{Epoch, Offset};
 use palisade_engine_format::transaction::{Spans, TransactionId, control_batch};
 use palisade_engine_protocol::TransactionTerms;
-use palisade_engine_store::{ChangeError, LIMIT_RETRY_AFTER, ReadError};
+use palisade_engine_store::{ChangeError, ReadError};
 
 use super::{REPLAY_RETRY_AFTER, Replayer};
 use crate::partition::append::check_epoch;
@@ -31,9 +31,9 @@ pub(crate) struct DueList {
     pub(crate) epoch: Epoch,
 }
 
-pub(crate) struct Participant(pub(crate) Rc<PartitionLog>);
+pub(crate) struct JoinedLog(pub(crate) Rc<PartitionLog>);
 
-impl Participant {
+impl JoinedLog {
     /// Durably adds the transactions to the log's row, unless it has them. This precedes the log's
     /// first batch with a role, so that every later open knows that it has to replay.
     pub(crate) async fn prepare(&self) -> Result<(), ChangeError> {
@@ -131,7 +131,10 @@ pub(crate) fn as_append_error(error: ChangeError) -> AppendError {
         ChangeError::Stopped { error } => AppendError::Stopped { error },
         ChangeError::Closed => AppendError::Closed,
         ChangeError::HoldsState => AppendError::HoldsState,
-        // Saving a row fails in no other way.
-        _ => AppendError::Busy { retry_after: LIMIT_RETRY_AFTER },
+        ChangeError::Busy { retry_after } => AppendError::Busy { retry_after },
+        ChangeError::NotOwner | ChangeError::LeaseExpired => AppendError::NotOwner,
+        ChangeError::Fenced { promised } => AppendError::Fenced { promised },
+        ChangeError::OtherThread => AppendError::OtherThread,
+        other => unreachable!("only a trim, a truncation or a claim fails so: {other}"),
     }
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use palisade_engine::queue::Queue;
-use palisade_engine::transactions::coordinator::Coordinator;
+use palisade_engine::transactions::coordinator::TransactionCoordinator;
 use palisade_engine::{OwnershipEvent, Partition, PartitionId, PartitionName, RecordLayout};
 use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::rare_warning::RareWarning;
@@ -44,7 +44,7 @@ const CLIENT_DEADLINE: Duration = Duration::from_secs(3);
 pub(crate) enum Hosted {
     Queue(Queue),
     Groups(Arc<GroupService>),
-    Transactions(Coordinator),
+    Transactions(TransactionCoordinator),
 }
 
 /// The queues and groups of this node. Any thread may use it.

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, Weak};
 
 use futures_util::future::BoxFuture;
 use palisade_engine::id::{PartitionIndex, StreamId, StreamName};
-use palisade_engine::transactions::coordinator::{Coordinator, Participants, Requester};
+use palisade_engine::transactions::coordinator::{Participants, Requester, TransactionCoordinator};
 use palisade_engine::transactions::{Decision, Participant, Ticket, TransactionId};
 use palisade_engine::{Partition, PartitionId};
 use palisade_sidecar_metadata::state::{StreamRole, TRANSACTIONS_STREAM};
@@ -72,7 +72,7 @@ impl NodeTransactions {
     /// # Errors
     ///
     /// [`DataError::NotOwner`]: another node hosts it, or none does yet.
-    pub fn coordinator(&self, partition: u32) -> Result<Coordinator, DataError> {
+    pub fn coordinator(&self, partition: u32) -> Result<TransactionCoordinator, DataError> {
         let stream = StreamId(lock(&self.host.remote.coordinators).ok_or(DataError::NotOwner)?);
         let id = PartitionId { stream, index: PartitionIndex(partition) };
         match self.host.get(&id).unwrap_or(Err(DataError::NotOwner))? {
@@ -235,7 +235,7 @@ impl NodeTransactions {
 }
 
 pub(crate) async fn join_at(
-    coordinator: Coordinator,
+    coordinator: TransactionCoordinator,
     claim: Claim,
     partitions: Vec<JoinedPartition>,
 ) -> Result<u32, DataError> {
@@ -303,7 +303,7 @@ pub(super) async fn host(Hosting { host, context, partition }: &Hosting) -> Data
     }
     let participants =
         ClusterParticipants { host: Arc::downgrade(host), context: Arc::downgrade(context) };
-    match Coordinator::open(partition.clone(), Arc::new(participants)).await {
+    match TransactionCoordinator::open(partition.clone(), Arc::new(participants)).await {
         Ok(coordinator) => {
             host.publish(partition.id(), Ok(Hosted::Transactions(coordinator.clone())));
             state_failed(coordinator.closed().await)

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use palisade_engine::error::AppendError;
-use palisade_engine::transactions::coordinator::{Coordinator, Renewal, Requester};
+use palisade_engine::transactions::coordinator::{Requester, SessionRule, TransactionCoordinator};
 use palisade_engine::transactions::{Decision, TransactionError, TransactionId};
 use palisade_engine::{AppendOptions, Partition, RecordBatch};
 use palisade_sidecar_metadata::host::HashMap;
@@ -163,7 +163,7 @@ impl TransactionServer {
 
     async fn assign(
         &self,
-        coordinator: &Coordinator,
+        coordinator: &TransactionCoordinator,
         name: String,
         user: &str,
     ) -> Result<(), DataError> {
@@ -179,7 +179,11 @@ impl TransactionServer {
         Err(DataError::Invalid { reason: reason.to_owned() })
     }
 
-    fn coordinator(&self, key: PartitionKey, name: Option<&str>) -> Result<Coordinator, DataError> {
+    fn coordinator(
+        &self,
+        key: PartitionKey,
+        name: Option<&str>,
+    ) -> Result<TransactionCoordinator, DataError> {
         let invalid = |reason: String| Err(DataError::Invalid { reason });
         if name.is_some_and(|name| TransactionCalls::partition_of(name) != key.index) {
             return invalid("this transactional id belongs to another coordinator".into());
@@ -271,13 +275,13 @@ impl TransactionServer {
 }
 
 async fn end(
-    coordinator: &Coordinator,
+    coordinator: &TransactionCoordinator,
     claim: Claim,
     wanted: Decision,
 ) -> Result<Ended, DataError> {
     let session = claim.session();
     let requester = Requester { name: claim.name, user: claim.user };
-    let decided = coordinator.end(requester, session, wanted, Renewal::NewSession).await;
+    let decided = coordinator.end(requester, session, wanted, SessionRule::NewSession).await;
     let (outcome, delivery) = decided.map_err(decision_failed)?;
     Ok(Ended {
         has_committed: outcome.decision == Decision::Commit,
@@ -287,7 +291,7 @@ async fn end(
 }
 
 async fn abort(
-    coordinator: &Coordinator,
+    coordinator: &TransactionCoordinator,
     requester: Requester,
     id: TransactionId,
 ) -> Result<Fate, DataError> {

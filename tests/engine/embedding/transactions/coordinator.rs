@@ -10,7 +10,7 @@ use palisade_engine::error::AppendError;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::keyed::StateError;
 use palisade_engine::transactions::coordinator::{
-    Coordinator, Joining, Participants, Renewal, Requester,
+    Joining, Participants, Requester, SessionRule, TransactionCoordinator,
 };
 use palisade_engine::transactions::{
     Decision, Participant, Phase, Session, TIMEOUT_DEFAULT, TransactionError, TransactionId,
@@ -58,13 +58,17 @@ fn by(user: &str) -> Requester {
 }
 
 /// Opens a coordinator, and starts a producer for the user "ann".
-fn start(world: &SimulatedWorld) -> (Coordinator, Arc<Remote>, Session) {
+fn start(world: &SimulatedWorld) -> (TransactionCoordinator, Arc<Remote>, Session) {
     start_on(world, world.partition(&world.open()))
 }
 
-fn start_on(world: &SimulatedWorld, log: Partition) -> (Coordinator, Arc<Remote>, Session) {
+fn start_on(
+    world: &SimulatedWorld,
+    log: Partition,
+) -> (TransactionCoordinator, Arc<Remote>, Session) {
     let remote = Arc::new(Remote::default());
-    let coordinator = world.run(Coordinator::open(log, remote.clone())).expect("it opens");
+    let coordinator =
+        world.run(TransactionCoordinator::open(log, remote.clone())).expect("it opens");
     let started = world.run(coordinator.start_producer(
         by("ann"),
         TIMEOUT_DEFAULT,
@@ -77,12 +81,12 @@ fn start_on(world: &SimulatedWorld, log: Partition) -> (Coordinator, Arc<Remote>
 
 /// Begins a transaction on one partition, and commits it.
 async fn commit(
-    coordinator: &Coordinator,
+    coordinator: &TransactionCoordinator,
     requester: Requester,
     session: Session,
 ) -> Result<(), TransactionError> {
     coordinator.join(requester.clone(), session, partitions(&[0]), Joining::Begin).await?;
-    let ended = coordinator.end(requester, session, Decision::Commit, Renewal::KeepSession);
+    let ended = coordinator.end(requester, session, Decision::Commit, SessionRule::KeepSession);
     ended.await?.1.wait().await
 }
 
@@ -117,14 +121,16 @@ fn only_participants_of_an_open_transaction_are_confirmed() {
 
     assert_eq!(join(&[0], Joining::Verify).unwrap(), id);
     assert!(matches!(join(&[0, 1], Joining::Verify), Err(TransactionError::NotOpen)));
-    world.run(coordinator.end(by("ann"), session, Decision::Commit, Renewal::KeepSession)).unwrap();
+    world
+        .run(coordinator.end(by("ann"), session, Decision::Commit, SessionRule::KeepSession))
+        .unwrap();
     assert!(matches!(join(&[0], Joining::Verify), Err(TransactionError::NotOpen)));
     assert_eq!(join(&[0], Joining::Begin).unwrap().number, id.number + 1);
 }
 
 #[test]
 fn decision_holds_for_retries_and_reaches_each_participant_once() {
-    for renewal in [Renewal::KeepSession, Renewal::NewSession] {
+    for renewal in [SessionRule::KeepSession, SessionRule::NewSession] {
         let world = SimulatedWorld::new(1);
         let (coordinator, remote, session) = start(&world);
         let join = coordinator.join(by("ann"), session, partitions(&[0, 1]), Joining::Begin);

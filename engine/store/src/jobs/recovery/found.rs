@@ -4,8 +4,7 @@ use std::path::{Path, PathBuf};
 
 use palisade_engine_format::Checkpoint;
 use palisade_engine_format::id::{PartitionId, PartitionName, SegmentId};
-use palisade_engine_io::disk::{
-    DirectoryEntry, Disk, DiskError, DiskOperation, };
+use palisade_engine_io::disk::{DirectoryEntry, Disk, DiskError, DiskOperation};
 
 use super::error::{OpenLogError, failed};
 use crate::log::recovery_report::Recovery;
@@ -53,7 +52,13 @@ impl FoundPartition {
         let Some(mut found) = found else {
             let path = partition_directory(&store.env.directory, &id);
             let directory = FoundDirectory { path, entries: Vec::new(), is_synced: true };
-            return FoundPartition { id, directory, checkpoint: Ok((writer, row)), has_row: true, recovery: None };
+            return FoundPartition {
+                id,
+                directory,
+                checkpoint: Ok((writer, row)),
+                has_row: true,
+                recovery: None,
+            };
         };
         if !found.conflicts_with(&row) {
             return FoundPartition { checkpoint: Ok((writer, row)), has_row: true, ..found };

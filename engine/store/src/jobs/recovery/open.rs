@@ -18,7 +18,6 @@ use palisade_engine_io::disk::{DirectoryLook, Disk, DiskError, DiskOperation, Op
 use super::error::{OpenLogError, failed};
 use super::found::{FoundDirectory, FoundPartition, name_of};
 use super::recover::{Recovered, recover};
-use crate::upgrade::checkpoint_file::decode_checkpoint_file;
 use crate::jobs::repair::file_audit::audit_segments;
 use crate::log::recovery_report::{Recovery, SetAside, SetAsideReason};
 use crate::log::row_writer::RowWriter;
@@ -32,6 +31,7 @@ use crate::parts::files::streams::{
 };
 use crate::parts::segment::segment_id_of_name;
 use crate::store::Store;
+use crate::upgrade::checkpoint_file::decode_checkpoint_file;
 
 /// The partition directories inspected in one disk request. The overhead of a request is about that
 /// of inspecting one directory.

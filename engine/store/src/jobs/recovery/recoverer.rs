@@ -11,9 +11,9 @@ use palisade_engine_io::disk::{Disk, DiskError};
 use tokio::sync::{Mutex, MutexGuard};
 
 use crate::environment::ShardEnv;
-use crate::upgrade::promise_batches::FoundPromises;
 use crate::parts::files::resource_wait::DescriptorWait;
 use crate::parts::journal::{JournalFault, Replay, ReplayError, replay};
+use crate::upgrade::promise_batches::FoundPromises;
 
 pub struct Recoverer {
     env: Rc<ShardEnv>,

@@ -25,7 +25,6 @@ use palisade_engine_io::disk::{Disk, DiskError, OpenMode};
 
 use super::error::{OpenLogError, failed};
 use super::spare_segment::SpareSegment;
-use crate::upgrade::checkpoint_file::decode_checkpoint_file;
 use crate::log::journaling::backlog::WRITE_BACK_BYTES;
 use crate::log::recovery_report::{LostRecords, Recovery, SetAside, SetAsideReason};
 use crate::log::segment_set::closed_writer::ClosedWriter;
@@ -33,6 +32,7 @@ use crate::parts::files::streams::CHECKPOINT;
 use crate::parts::journal::{DamagedRange, ReplayError, ReplayItem, ReplayedTail, replay};
 use crate::parts::segment::segment_path;
 use crate::store::Store;
+use crate::upgrade::checkpoint_file::decode_checkpoint_file;
 
 /// A range at the end of a segment file that was truncated or overwritten externally.
 #[derive(Debug)]

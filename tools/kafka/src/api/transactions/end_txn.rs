@@ -2,7 +2,7 @@
 //! partitions learn it a moment later.
 
 use palisade_engine::transactions::Decision;
-use palisade_engine::transactions::coordinator::Renewal;
+use palisade_engine::transactions::coordinator::SessionRule;
 use palisade_sidecar::security::Action;
 
 use crate::api::{Call, Handler};
@@ -53,7 +53,8 @@ impl EndTxnRequest {
         let session = session_of(self.producer_id, self.producer_epoch)?;
         let wanted = if self.committed { Decision::Commit } else { Decision::Abort };
         let renews = call.header.version >= NEW_SESSION_SINCE;
-        let renewal = if renews { Renewal::NewSessionUnlessEmpty } else { Renewal::KeepSession };
+        let renewal =
+            if renews { SessionRule::NewSessionUnlessEmpty } else { SessionRule::KeepSession };
         let requester = call.requester(&self.transactional_id);
         let ended = coordinate(call.cluster, &self.transactional_id, |coordinator| async move {
             coordinator.end(requester, session, wanted, renewal).await
