@@ -47,13 +47,6 @@ impl MetricsText {
         self.line(format_args!("palisade_{name} {value}"));
     }
 
-    /// Writes a counter under its former name. It has no type line, because OpenMetrics would put
-    /// that name into the family of a gauge.
-    pub(crate) fn former_counter(&mut self, name: &str, successor: &str, value: u64) {
-        self.line(format_args!("# HELP palisade_{name} The same as palisade_{successor}"));
-        self.line(format_args!("palisade_{name} {value}"));
-    }
-
     /// Writes the offset of this machine's wall clock from the cluster's time, if it is known.
     pub(crate) fn clock_offset(&mut self, ahead_ms: Option<i64>) {
         if let Some(ahead_ms) = ahead_ms {

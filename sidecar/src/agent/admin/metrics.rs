@@ -122,8 +122,6 @@ fn of_shards(shards: &[ShardMetrics], packs: &[PackMetrics], text: &mut MetricsT
     for (name, help, of) in counters {
         text.counter(name, help, sum(of));
     }
-    let damaged = sum(|shard| shard.damaged_segments);
-    text.former_counter("segments_damaged_total", "segments_found_damaged_total", damaged);
     let waiting = sum(|shard| shard.appends_in_flight);
     text.gauge("appends_in_flight", "Appends not acknowledged yet", waiting);
     let preallocated = sum(ShardMetrics::preallocated_bytes)
