@@ -48,21 +48,13 @@ impl Scratch {
 /// If a directory cannot be read.
 #[must_use]
 pub fn files_below(directory: &Path) -> Vec<(PathBuf, u64)> {
-    let mut files = Vec::new();
-    let mut pending = vec![directory.to_owned()];
-    while let Some(next) = pending.pop() {
-        for entry in std::fs::read_dir(&next).expect("a directory of this bench") {
-            let entry = entry.expect("an entry of a directory of this bench");
-            let Ok(metadata) = entry.metadata() else { continue };
-            if metadata.is_dir() {
-                pending.push(entry.path());
-            } else {
-                files.push((entry.path(), metadata.len()));
-            }
-        }
-    }
-    files.sort();
-    files
+    let entries = walkdir::WalkDir::new(directory).sort_by_file_name().into_iter();
+    let file_of = |entry: walkdir::Result<walkdir::DirEntry>| {
+        let entry = entry.expect("a directory of this bench");
+        let metadata = entry.metadata().ok().filter(|metadata| !metadata.is_dir())?;
+        Some((entry.into_path(), metadata.len()))
+    };
+    entries.filter_map(file_of).collect()
 }
 
 /// Evicts the files below `directory` that match `is_selected` from the page cache, so that the

@@ -72,14 +72,14 @@ fn process_bytes(io: &str) -> Option<(u64, u64)> {
 ///
 /// Returns any other error of listing a directory or reading a file's metadata.
 pub fn disk_bytes(path: &Path) -> io::Result<u64> {
-    let metadata = fs::symlink_metadata(path)?;
-    let mut bytes = metadata.blocks() * SECTOR_BYTES;
-    if metadata.is_dir() {
-        for entry in fs::read_dir(path)? {
-            match disk_bytes(&entry?.path()) {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                below => bytes += below?,
-            }
+    let mut bytes = 0;
+    for entry in walkdir::WalkDir::new(path).follow_root_links(false) {
+        match entry.and_then(|entry| entry.metadata()) {
+            Ok(metadata) => bytes += metadata.blocks() * SECTOR_BYTES,
+            Err(error)
+                if error.depth() > 0
+                    && error.io_error().map(io::Error::kind) == Some(io::ErrorKind::NotFound) => {}
+            Err(error) => return Err(error.into()),
         }
     }
     Ok(bytes)

@@ -13,6 +13,7 @@ use palisade_sidecar_metadata::state::OperationId;
 use palisade_sidecar_metadata::status::node::NodeStatus;
 use palisade_sidecar_metadata::status::{Finding, VoterChange, VoterStatus};
 use palisade_sidecar_voter::what_if::Outlook;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -853,13 +854,7 @@ fn found<T>(shown: Result<T, AdminError>) -> Result<Option<T>, AdminError> {
 
 /// Percent-encodes a name for a path or a query.
 fn escape(name: &str) -> String {
-    let mut escaped = String::with_capacity(name.len());
-    for byte in name.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte) {
-            escaped.push(char::from(byte));
-        } else {
-            escaped += &format!("%{byte:02X}");
-        }
-    }
-    escaped
+    const RESERVED: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+    utf8_percent_encode(name, RESERVED).to_string()
 }

@@ -130,16 +130,14 @@ fn raw_side(scratch: &Scratch, args: &ReadArgs, batches: u64) -> anyhow::Result<
 /// Lists the segment files below `directory` with their lengths, sorted by path.
 fn segment_files(directory: &Path) -> std::io::Result<Vec<(PathBuf, u64)>> {
     let mut files = Vec::new();
-    for entry in std::fs::read_dir(directory)? {
-        let path = entry?.path();
+    for entry in walkdir::WalkDir::new(directory).sort_by_file_name() {
+        let path = entry?.into_path();
         // The engine is running and may have removed the file since it was listed.
-        let Ok(metadata) = path.symlink_metadata() else { continue };
-        if metadata.is_dir() {
-            files.extend(segment_files(&path)?);
-        } else if path.extension().is_some_and(|extension| extension == "segment") {
+        if path.extension().is_some_and(|extension| extension == "segment")
+            && let Ok(metadata) = path.symlink_metadata()
+        {
             files.push((path, metadata.len()));
         }
     }
-    files.sort();
     Ok(files)
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::os::unix::process::CommandExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
 use palisade_cli::TortureArgs;
@@ -189,12 +189,16 @@ impl Target for Cluster {
 
 /// Copies a file or a directory tree.
 pub(super) fn copy(from: &Path, to: &Path) -> std::io::Result<()> {
-    if !from.is_dir() {
-        return std::fs::copy(from, to).map(drop);
+    for entry in walkdir::WalkDir::new(from) {
+        let entry = entry?;
+        let below = entry.path().strip_prefix(from).expect("the walk stays below its root");
+        // Unlike `join`, this adds no slash to the name of a single file.
+        let copy: PathBuf = to.iter().chain(below).collect();
+        if entry.file_type().is_dir() {
+            std::fs::create_dir(copy)?;
+        } else {
+            std::fs::copy(entry.path(), copy)?;
+        }
     }
-    std::fs::create_dir(to)?;
-    std::fs::read_dir(from)?.try_for_each(|entry| {
-        let name = entry?.file_name();
-        copy(&from.join(&name), &to.join(&name))
-    })
+    Ok(())
 }
