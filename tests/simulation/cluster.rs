@@ -1,7 +1,7 @@
 //! A few seeds of the cluster simulation. The `simulate` binary runs any number.
 
 use palisade_engine_format::rules::Rule as EngineRule;
-use palisade_tests::simulation::mutations::{Rule, mutate_abstract, mutate_engine};
+use palisade_tests::simulation::mutations::{LeaseRule, mutate_engine, mutate_lease};
 use palisade_tests::simulation::{Coverage, REPLICATED, simulate};
 
 use crate::world::seeds;
@@ -68,9 +68,9 @@ fn same_seed_gives_the_same_history() {
 }
 
 #[test]
-fn every_abstract_mutation_is_caught_without_false_positives() {
-    for rule in Rule::ALL {
-        let mutation = mutate_abstract(rule);
+fn every_lease_mutation_is_caught_without_false_positives() {
+    for rule in LeaseRule::ALL {
+        let mutation = mutate_lease(rule);
 
         assert!(mutation.is_caught(), "{mutation:#?}");
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use clap::Parser;
 use palisade_engine_format::rules::Rule as EngineRule;
 use palisade_testkit::{Check, Fault};
-use palisade_tests::simulation::mutations::{Mutation, Rule, mutate_abstract, mutate_engine};
+use palisade_tests::simulation::mutations::{LeaseRule, Mutation, mutate_engine, mutate_lease};
 use palisade_tests::simulation::{
     Coverage, FaultCounts, Outcome, REPLICATED, simulate, simulate_queues,
 };
@@ -84,7 +84,7 @@ struct Total {
     /// Combines the seeds in any order, for a comparison with another process.
     fingerprint: u64,
     reached: Coverage,
-    on_abstract: Tally,
+    on_leases: Tally,
     on_engines: Tally,
 }
 
@@ -118,13 +118,10 @@ impl Total {
         self.failures.extend(failures.map(|(what, trace)| (outcome.seed, what, trace)));
     }
 
-    /// The sum of the abstract and the engine mutations.
+    /// The sum of the lease and the engine mutations.
     fn mutations(&self) -> Tally {
-        let Total { on_abstract, on_engines, .. } = self;
-        Tally {
-            run: on_abstract.run + on_engines.run,
-            caught: on_abstract.caught + on_engines.caught,
-        }
+        let Total { on_leases, on_engines, .. } = self;
+        Tally { run: on_leases.run + on_engines.run, caught: on_leases.caught + on_engines.caught }
     }
 
     fn to_json(&self) -> Value {
@@ -152,8 +149,8 @@ impl Total {
             "fingerprint": format!("{:016x}", self.fingerprint),
             "mutations": self.mutations().run,
             "caught": self.mutations().caught,
-            "paper_mutations": self.on_abstract.run,
-            "paper_caught": self.on_abstract.caught,
+            "lease_mutations": self.on_leases.run,
+            "lease_caught": self.on_leases.caught,
             "engine_mutations": self.on_engines.run,
             "engine_caught": self.on_engines.caught,
         })
@@ -257,7 +254,7 @@ fn main() -> ExitCode {
     let mut total = run_seeds(&arguments, threads.map_or(1, NonZeroUsize::get));
     total.differed.iter().for_each(|seed| eprintln!("seed {seed}: a second run took other steps"));
     if arguments.mutations {
-        total.on_abstract = Tally::of(&Rule::ALL.map(mutate_abstract));
+        total.on_leases = Tally::of(&LeaseRule::ALL.map(mutate_lease));
         total.on_engines =
             Tally::of(&EngineRule::ALL.map(|rule| mutate_engine(rule, arguments.first_seed)));
     }
@@ -277,7 +274,7 @@ fn main() -> ExitCode {
     } else {
         println!(
             "{} seeds, {} s of virtual time, {} operations, {} self-elections, {} violations; \
-             mutations caught: {} of {} on engines, {} of {} on the abstract protocol",
+             mutations caught: {} of {} on engines, {} of {} on leases",
             total.seeds,
             total.virtual_time.as_secs(),
             total.operations,
@@ -285,8 +282,8 @@ fn main() -> ExitCode {
             total.failures.len(),
             total.on_engines.caught,
             total.on_engines.run,
-            total.on_abstract.caught,
-            total.on_abstract.run,
+            total.on_leases.caught,
+            total.on_leases.run,
         );
     }
     let Tally { run, caught } = total.mutations();

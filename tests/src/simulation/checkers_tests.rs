@@ -1,10 +1,7 @@
-//! Histories that each violate one invariant, for the cases that no mutation of PROTOCOL section 11
-//! covers.
+//! Histories that each violate one invariant. They show that every checker can fail.
 
 use super::*;
 use crate::simulation::history::BatchName;
-use crate::simulation::mutations::{Rule, mutate_abstract, mutate_engine};
-use palisade_engine_format::rules::Rule as EngineRule;
 
 const LOG: Log = Log(0);
 const OWNER: NodeRun = NodeRun { node: 1, storage: 0, incarnation: 1 };
@@ -144,19 +141,42 @@ fn stopped_clocks_excuse_only_their_own_deposed_owner_and_only_temporarily() {
 }
 
 #[test]
-fn every_invariant_is_violated_by_a_mutation_or_an_example() {
-    use Invariant::{I1, I2, I3, I4, I5, I6, I7, I8, I9, I10};
-    let cases = [
-        vec![owns(1, 2)],
-        vec![Event::Applied { by: OWNER, point: (0, 5) }, owns(1, 4)],
-        vec![owns(1, 3), Event::Released { log: LOG, by: OWNER, epoch: epoch(1) }, acknowledged(0)],
-    ];
+fn second_owner_of_an_epoch_and_epochs_that_fall_are_detected() {
+    let by = NodeRun { node: 2, ..OWNER };
+    let second = Event::Owns { log: LOG, by, epoch: epoch(1), point: (0, 3) };
+    let falling = vec![PlacedBatch { epoch: epoch(2), ..batch(0) }, batch(1)];
 
-    let violations = Rule::ALL.into_iter().flat_map(|rule| mutate_abstract(rule).disabled);
-    let violations = violations
-        .chain(EngineRule::ALL.into_iter().flat_map(|rule| mutate_engine(rule, 1).disabled));
-    let mut broken: BTreeSet<_> = violations.map(|violation| violation.invariant).collect();
-    broken.extend(cases.into_iter().flat_map(found_in));
+    assert_eq!(found_in([owns(1, 3), second]), [Invariant::I1]);
+    assert_eq!(found_in([whole(falling)]), [Invariant::I1]);
+}
 
-    assert_eq!(broken, BTreeSet::from([I1, I2, I3, I4, I5, I6, I7, I8, I9, I10]));
+#[test]
+fn acknowledgement_that_a_seal_has_missed_is_detected() {
+    let sealed_at = |end| Event::Sealed { log: LOG, epoch: epoch(2), winner: (epoch(1), end) };
+
+    assert_eq!(found_in([owns(1, 3), sealed_at(0), acknowledged(0)]), [Invariant::I3]);
+    assert_eq!(found_in([owns(1, 3), sealed_at(1), acknowledged(0)]), []);
+}
+
+#[test]
+fn promise_that_decreases_is_detected() {
+    let promised = |term| Event::Promised { log: LOG, by: OWNER, epoch: epoch(term) };
+
+    assert_eq!(found_in([promised(2), promised(1)]), [Invariant::I4]);
+}
+
+#[test]
+fn read_of_an_uncommitted_record_is_detected() {
+    let batches = vec![batch(0)];
+    let found = ReadResult { log: LOG, by: OWNER, began: Duration::ZERO, committed: 0, batches };
+
+    assert_eq!(
+        found_in([owns(1, 3), Event::Read { kind: ReadKind::Fresh, found }]),
+        [Invariant::I6]
+    );
+}
+
+#[test]
+fn truncation_of_committed_records_is_detected() {
+    assert_eq!(found_in([Event::Halted { log: LOG, by: OWNER }]), [Invariant::I10]);
 }

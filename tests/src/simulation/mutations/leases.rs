@@ -6,13 +6,14 @@
 
 use std::time::Duration;
 
+use palisade_engine::Epoch;
 use palisade_engine::cluster::{LeaseState, Policy};
+use palisade_engine::id::NodeId;
 use palisade_engine::io::clock::ClockReading;
 use palisade_engine_protocol::LeaseTerm;
 use palisade_sidecar_voter::controller::{DRIFT_PER_MILLE, LeaseRules, LeaseTable, Reading, Run};
 
-use super::Rule;
-use super::abstract_protocol::epoch;
+use super::LeaseRule;
 use crate::simulation::history::{Event, History, Log, NodeRun};
 
 const LEASE_MS: u64 = 4_000;
@@ -33,7 +34,7 @@ const OLD: Run = Run { node: 1, incarnation: 1 };
 
 /// Two nodes and a leader. Times are in true milliseconds.
 struct Handover {
-    disabled: Option<Rule>,
+    disabled: Option<LeaseRule>,
     table: LeaseTable,
     held: Option<LeaseTerm>,
     /// When the old owner learned that it was deposed.
@@ -42,7 +43,7 @@ struct Handover {
 }
 
 /// Runs one handover from a node that falls silent, and records every instant with two owners.
-pub(super) fn run_script(disabled: Option<Rule>) -> History {
+pub(super) fn run_script(disabled: Option<LeaseRule>) -> History {
     let mut handover = Handover {
         disabled,
         table: LeaseTable::new(rules(disabled)),
@@ -58,8 +59,11 @@ pub(super) fn run_script(disabled: Option<Rule>) -> History {
     for now in (0..END_MS).step_by(usize::try_from(STEP_MS).expect("small")) {
         handover.step(now);
         if handover.old_serves(now) && handover.taken_over_ms.is_some() {
-            let run = |node| NodeRun { node, storage: 0, incarnation: 1 };
-            let owners = vec![(run(1), epoch(1, 0, 1)), (run(2), epoch(2, 0, 2))];
+            let owner = |node| {
+                let epoch = Epoch::named(node, NodeId::new(node).expect("nodes count from 1"));
+                (NodeRun { node, storage: 0, incarnation: 1 }, epoch)
+            };
+            let owners = vec![owner(1), owner(2)];
             history.note(Duration::from_millis(now), Event::ConcurrentOwners { log, owners });
         }
     }
@@ -67,10 +71,10 @@ pub(super) fn run_script(disabled: Option<Rule>) -> History {
 }
 
 /// Without the drift margin, the leader waits exactly as long as the lease lasts.
-fn rules(disabled: Option<Rule>) -> LeaseRules {
+fn rules(disabled: Option<LeaseRule>) -> LeaseRules {
     let whole = Duration::from_millis(LEASE_MS);
     let lease = match disabled {
-        Some(Rule::LeaseDriftMargin) => whole * (1000 - DRIFT_PER_MILLE) / (1000 + DRIFT_PER_MILLE),
+        Some(LeaseRule::DriftMargin) => whole * (1000 - DRIFT_PER_MILLE) / (1000 + DRIFT_PER_MILLE),
         _ => whole,
     };
     LeaseRules { lease, node_silent: whole * 3 / 8, tick_gap_max: whole / 4 }
@@ -101,7 +105,7 @@ impl Handover {
         }
         let decision = self.table.tick(waiter(now), waiter(now));
         let is_over = !decision.gone.is_empty()
-            || self.disabled == Some(Rule::LeaseWait) && !decision.suspected.is_empty();
+            || self.disabled == Some(LeaseRule::Wait) && !decision.suspected.is_empty();
         if is_over && self.taken_over_ms.is_none() {
             self.taken_over_ms = Some(now);
         }
@@ -109,7 +113,7 @@ impl Handover {
 
     /// A leader deposed by the network partition has no majority to confirm it, and must not renew.
     fn is_deposed_leader_believed(&self, now: u64) -> bool {
-        self.disabled == Some(Rule::LeaseConfirmed) && now < BACK_MS
+        self.disabled == Some(LeaseRule::Confirmed) && now < BACK_MS
     }
 
     fn renew(&mut self, now: u64, answer_ms: u64) {
@@ -117,7 +121,7 @@ impl Handover {
             self.table.renew(OLD, waiter(now)).expect("the node is registered and live");
         }
         let counted_from = match self.disabled {
-            Some(Rule::LeaseFromSending) => now + answer_ms,
+            Some(LeaseRule::FromSending) => now + answer_ms,
             _ => now,
         };
         let duration = Duration::from_millis(LEASE_MS);
@@ -126,7 +130,7 @@ impl Handover {
 
     /// The lease carries the index of the handover, and is usable only after that index is applied.
     fn renew_with_push_under_way(&mut self, now: u64) {
-        if self.disabled == Some(Rule::LeaseIndexApplied) {
+        if self.disabled == Some(LeaseRule::IndexApplied) {
             let duration = Duration::from_millis(LEASE_MS);
             self.held = Some(LeaseTerm { sent: holder(now), duration });
         }

@@ -1,91 +1,44 @@
-//! Mutation tests for the checkers: each rule of PROTOCOL section 11 is disabled in turn, and the
-//! checkers must report a violation.
-//!
-//! Every rule has an abstract script, which uses the engine's pure decision functions where
-//! possible. The rules that the engine can disable also have a script for real engines. Each script
-//! also runs with all rules enabled, and must then have no violation.
+//! Mutation tests for the checkers: a safety rule is disabled, and they must report a violation.
+//! Each script also runs with all rules enabled, and must then have none. The model covers the
+//! rules that neither the leases nor the engine can disable.
 
-mod abstract_protocol;
 mod driver;
 mod engine_scripts;
 mod leases;
-mod scripts;
 
 use palisade_engine_format::rules::{Rule as EngineRule, Rules};
 
 use super::checkers::{self, Violation};
-use super::history::History;
 
-/// A rule that can be disabled, in the order of PROTOCOL section 11.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[expect(
-    missing_docs,
-    reason = "each variant names a rule; its script shows what the rule prevents"
-)]
-pub enum Rule {
-    PromiseDurable,
-    MarkerFirst,
-    SealQuorum,
-    StorageInAnswers,
-    OneChangeAtATime,
-    OldSetSealed,
-    NewSetSealed,
-    SettledInItsTerm,
-    MarkerOnNewSet,
-    DescriptorWithPromise,
-    OneOwnerInATerm,
-    NoResuming,
-    LateOwnWrites,
-    WinnersLog,
-    PromiseOutlivesCopy,
-    CommittedIsMatched,
-    CutAtDifference,
-    EpochBeforeEnd,
-    LearnersDoNotCount,
-    FreshByAckQuorum,
-    FreshWhenReady,
-    LeaseDriftMargin,
-    LeaseFromSending,
-    LeaseConfirmed,
-    LeaseWait,
-    LeaseIndexApplied,
+/// A rule of the leases that can be disabled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeaseRule {
+    /// The leader's wait allows for clocks that drift.
+    DriftMargin,
+    /// A lease counts from before its request was sent.
+    FromSending,
+    /// A majority confirms each renewal.
+    Confirmed,
+    /// The next owner waits until the old lease has ended.
+    Wait,
+    /// A node uses a lease only once it has applied the index that the lease names.
+    IndexApplied,
 }
 
-impl Rule {
+impl LeaseRule {
     /// Every rule.
-    pub const ALL: [Rule; 26] = [
-        Rule::PromiseDurable,
-        Rule::MarkerFirst,
-        Rule::SealQuorum,
-        Rule::StorageInAnswers,
-        Rule::OneChangeAtATime,
-        Rule::OldSetSealed,
-        Rule::NewSetSealed,
-        Rule::SettledInItsTerm,
-        Rule::MarkerOnNewSet,
-        Rule::DescriptorWithPromise,
-        Rule::OneOwnerInATerm,
-        Rule::NoResuming,
-        Rule::LateOwnWrites,
-        Rule::WinnersLog,
-        Rule::PromiseOutlivesCopy,
-        Rule::CommittedIsMatched,
-        Rule::CutAtDifference,
-        Rule::EpochBeforeEnd,
-        Rule::LearnersDoNotCount,
-        Rule::FreshByAckQuorum,
-        Rule::FreshWhenReady,
-        Rule::LeaseDriftMargin,
-        Rule::LeaseFromSending,
-        Rule::LeaseConfirmed,
-        Rule::LeaseWait,
-        Rule::LeaseIndexApplied,
+    pub const ALL: [LeaseRule; 5] = [
+        LeaseRule::DriftMargin,
+        LeaseRule::FromSending,
+        LeaseRule::Confirmed,
+        LeaseRule::Wait,
+        LeaseRule::IndexApplied,
     ];
 }
 
 /// The checkers' results for one rule.
 #[derive(Clone, Debug)]
-pub struct Mutation<R = Rule> {
+pub struct Mutation<R> {
     /// The rule.
     pub rule: R,
     /// The violations with the rule disabled. There must be at least one.
@@ -102,11 +55,11 @@ impl<R> Mutation<R> {
     }
 }
 
-/// Disables one rule in the abstract protocol.
+/// Disables one rule of the leases.
 #[must_use]
-pub fn mutate_abstract(rule: Rule) -> Mutation {
-    let disabled = checkers::check(&run_script(rule, Some(rule)));
-    let enabled = checkers::check(&run_script(rule, None));
+pub fn mutate_lease(rule: LeaseRule) -> Mutation<LeaseRule> {
+    let disabled = checkers::check(&leases::run_script(Some(rule)));
+    let enabled = checkers::check(&leases::run_script(None));
     Mutation { rule, disabled, enabled }
 }
 
@@ -116,11 +69,4 @@ pub fn mutate_engine(rule: EngineRule, seed: u64) -> Mutation<EngineRule> {
     let disabled = checkers::check(&engine_scripts::run_script(rule, Rules::without(rule), seed));
     let enabled = checkers::check(&engine_scripts::run_script(rule, Rules::default(), seed));
     Mutation { rule, disabled, enabled }
-}
-
-fn run_script(rule: Rule, disabled: Option<Rule>) -> History {
-    match scripts::run_script(rule, disabled) {
-        Some(protocol) => protocol.into_history(),
-        None => leases::run_script(disabled),
-    }
 }
