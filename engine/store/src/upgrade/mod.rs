@@ -42,11 +42,14 @@ pub async fn check_upgrade_space(
         return Ok(());
     }
     let needed = row_bytes + shards as u64 * EMPTY_TABLE_BYTES;
-    let free = io.disk.space(directory).await?.available_bytes;
-    if free >= needed {
+    if io.disk.space(directory).await?.available_bytes >= needed {
         return Ok(());
     }
-    let text = format!("the upgrade from format 1 needs {needed} free bytes, and has {free}");
+    Err(lack_of_space(directory, needed))
+}
+
+fn lack_of_space(directory: &Path, needed_bytes: u64) -> OpenLogError {
+    let text = format!("the upgrade from format 1 needs {needed_bytes} free bytes");
     let source = io::Error::new(io::ErrorKind::StorageFull, text);
-    Err(DiskError::new(DiskOperation::Write, directory, None, source).into())
+    DiskError::new(DiskOperation::Write, directory, None, source).into()
 }

@@ -9,7 +9,8 @@ use futures_util::stream::{self, StreamExt, TryStreamExt};
 use palisade_engine_format::id::PartitionId;
 use palisade_engine_format::{CopyList, GENERATION_UNKNOWN};
 
-use super::replica_lists::listed_replicas;
+use super::replica_lists::{listed_replicas, replica_lists};
+use super::{EMPTY_TABLE_BYTES, lack_of_space};
 use crate::jobs::recovery::error::OpenLogError;
 use crate::jobs::recovery::found::FoundPartition;
 use crate::jobs::recovery::open::FoundStreams;
@@ -34,8 +35,11 @@ impl Store {
         let changes: Vec<_> =
             rows.chain(lost.iter().map(|(id, lost)| TableChange::Lost(*id, *lost))).collect();
         if !changes.is_empty() {
-            table.commit(changes).await?;
-            found.partitions.iter_mut().for_each(FoundPartition::note_imported);
+            match table.commit(changes).await {
+                Ok(()) => found.partitions.iter_mut().for_each(FoundPartition::note_imported),
+                Err(error) if error.is_full() => self.require_no_old_files(found).await?,
+                Err(error) => return Err(error.into()),
+            }
         }
         let mut lost = lost;
         lost.extend(table.state().lost());
@@ -46,6 +50,17 @@ impl Store {
         let leftovers = found.partitions.iter().filter(|found| found.has_imported_file());
         let removals = stream::iter(leftovers).map(|found| found.remove_imported_file(self));
         Ok(removals.buffer_unordered(REMOVED_AT_ONCE).try_collect().await?)
+    }
+
+    /// Refuses an open that has no space to import its files. Without such files, it has only found
+    /// replicas without any state, and the next open finds those again.
+    async fn require_no_old_files(&self, found: &FoundStreams) -> Result<(), OpenLogError> {
+        let checkpoints = found.partitions.iter().filter_map(FoundPartition::file_checkpoint);
+        let row_bytes: usize = checkpoints.map(|checkpoint| 2 * checkpoint.encode().len()).sum();
+        if row_bytes == 0 && replica_lists(&self.env.disk, &self.env.directory).await?.is_empty() {
+            return Ok(());
+        }
+        Err(lack_of_space(&self.env.directory, row_bytes as u64 + EMPTY_TABLE_BYTES))
     }
 
     /// Returns the replicas that this storage has had, but that have no readable checkpoint and no
