@@ -276,7 +276,7 @@ async fn node_of_a_release_before_0_4_0_is_told_the_upgrade_step() {
     send_encoded(&mut lane, b"\x09\x00\x01n\x02\x03\x01d\x01a\x00").await.unwrap();
 
     let answer = next_message(&mut lane).await;
-    let FromVoter::Refused(RegistrationRefusal::Never { reason }) = answer else {
+    let FromVoter::Refused(RegistrationRefusal::Later { reason, .. }) = answer else {
         panic!("{answer:?}");
     };
     assert!(reason.contains("upgrade every process to release 0.4.0"), "{reason}");

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use palisade_sidecar_metadata::wire::WireError;
 use palisade_sidecar_metadata::wire::data::DataError;
 
 use super::error::ClientError;
@@ -63,7 +64,8 @@ pub(super) fn after(error: &DataError, repeat: Repeat) -> Next {
 /// Returns whether a request that failed with `error` may still have been executed.
 pub(super) fn may_have_executed(error: &ClientError) -> bool {
     match error {
-        ClientError::Unknown { .. } | ClientError::Wire(_) => true,
+        ClientError::Unknown { .. } => true,
+        ClientError::Wire(error) => !matches!(**error, WireError::PeerTooOld),
         ClientError::Data(error) => matches!(error, DataError::Unknown),
         _ => false,
     }

@@ -226,7 +226,7 @@ impl Peers {
         self.introduction_of(id).map_or(OLDEST_PEER_LAYOUT, |introduction| introduction.layout)
     }
 
-    fn introduction_of(&self, id: RaftId) -> Option<Introduction> {
+    pub(crate) fn introduction_of(&self, id: RaftId) -> Option<Introduction> {
         if id == self.shared.identity.id {
             return Some(self.shared.introduction.clone());
         }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use futures_util::FutureExt;
+use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::net::stream::Stream;
 use palisade_sidecar_metadata::state::{
     Command, Duty, Epoch, Inventory, LogPoint, Node, NodeId, StorageId, View,
@@ -50,7 +51,9 @@ pub(super) async fn serve(
         Ok(FromNode::Register(_)) | Err(WireError::UnknownMessage { .. }) => {
             let reason = format!("this node is older than release 0.4.0; {UPGRADE_STEP}");
             tracing::warn!(node = hello.name, reason, "refused a session");
-            let refusal = RegistrationRefusal::Never { reason };
+            // After a final refusal, the node would also stop serving its settled partitions.
+            let retry_after_ms = millis(context.timings.lease);
+            let refusal = RegistrationRefusal::Later { reason, retry_after_ms };
             return send(&mut stream, &FromVoter::Refused(refusal)).await;
         }
         Ok(FromNode::Check(history)) => {

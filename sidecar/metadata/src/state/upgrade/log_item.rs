@@ -216,6 +216,7 @@ impl From<SafeguardCommand> for Proposal {
 }
 
 /// A proposal in the form in which one voter forwards it to another. Each has its own request.
+/// A voter of 0.4.0 takes no command that only a leader proposes, such as [`Command::StartNode`].
 #[derive(Debug)]
 #[expect(missing_docs, reason = "each variant is its field")]
 pub enum Forwarded {

@@ -13,6 +13,8 @@ impl Command {
     pub fn layout(&self) -> u8 {
         match self {
             Command::BeginDefaults
+            | Command::OfferUsers { .. }
+            | Command::TakeInventory { .. }
             | Command::ChangeUser(UserChange::Confirm { .. } | UserChange::Recreate(_)) => {
                 NEWEST_LAYOUT
             }

@@ -24,9 +24,12 @@ const RATE_WINDOW: Duration = Duration::from_secs(2);
 /// Returns the proposal that puts in force the newest layout that every voter reads, if any is due.
 fn layout_upgrade(voter: &VoterContext) -> Option<Proposal> {
     let view = voter.node.view();
+    // A silent member may be older than 0.4.0. Until it answers, the others can be downgraded.
+    let is_any_silent =
+        || voter.members().all().any(|member| voter.peers.introduction_of(member.id).is_none());
     let command = if voter.layout_read_by_all() >= NEWEST_LAYOUT && !view.has_defaults() {
         Command::BeginDefaults
-    } else if view.has_safeguards() {
+    } else if view.has_safeguards() || is_any_silent() {
         return None;
     } else {
         Command::BeginSafeguards
