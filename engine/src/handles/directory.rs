@@ -11,7 +11,7 @@ use palisade_engine_format::id::{BLOCK_BYTES, NodeId, Position, StorageId};
 use palisade_engine_format::{DirectoryMode, FormatError, IDENTITY, Identity};
 use palisade_engine_io::AnyDisk;
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode, WriteMode};
-use palisade_engine_store::{Layout, SHARED, SHARED_IS_GONE, STREAMS};
+use palisade_engine_store::{Layout, SHARED, SHARED_IS_GONE, STREAMS, check_upgrade_space};
 
 use super::Engine;
 use super::config::EngineConfig;
@@ -166,6 +166,8 @@ pub(super) async fn claim(
         check(identity, config)?;
         if Identity::announces_shared(&found) {
             require_shared(disk, directory).await?;
+        } else {
+            check_upgrade_space(disk, directory, config.shards).await?;
         }
         identity
     };

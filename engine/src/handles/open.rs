@@ -22,8 +22,7 @@ use palisade_engine_io::{
     Environment, FailedSyncs, ShardMain, StartError, SystemClock, ThreadOptions, UnflushedSyncs,
 };
 use palisade_engine_store::{
-    FileBudget, FileIo, JournalFault, OpenLogError, ParentSyncs, SetAside, check_upgrade_space,
-    reshard,
+    FileBudget, FileIo, JournalFault, OpenLogError, ParentSyncs, SetAside, reshard,
 };
 use rustix::process::{Resource, getrlimit};
 use tokio::sync::oneshot;
@@ -303,7 +302,6 @@ fn prepare_directory<'a>(
         let io = FileIo::new(&environment.disk, &environment.runtime, None);
         let seed = config.seed.unwrap_or_else(system_seed) ^ environment.clock.wall().0;
         let directory = &config.data_directory;
-        check_upgrade_space(&io, directory, config.shards).await?;
         let random = fastrand::Rng::with_seed(seed);
         let resharded = reshard(&io, directory, config.shards, shard_of, random).await;
         resharded.map_err(OpenLogError::from)?;

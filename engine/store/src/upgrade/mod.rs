@@ -9,11 +9,10 @@ pub(crate) mod rows;
 use std::io;
 use std::path::Path;
 
+use palisade_engine_io::AnyDisk;
 use palisade_engine_io::disk::{Disk, DiskError, DiskOperation};
 
 use crate::jobs::recovery::error::OpenLogError;
-use crate::parts::files::file_io::FileIo;
-use crate::parts::files::layout::Layout;
 use crate::parts::files::streams::{CHECKPOINT, list_streams};
 
 /// The most that both copies of a shard's table take besides their rows, with their directories.
@@ -22,19 +21,16 @@ const EMPTY_TABLE_BYTES: u64 = 1 << 20;
 /// Refuses a directory of format 1 whose tables would not fit on the disk. It changes nothing, so
 /// release 0.1.0 can still open the directory and free the space.
 pub async fn check_upgrade_space(
-    io: &FileIo,
+    disk: &AnyDisk,
     directory: &Path,
     shards: usize,
 ) -> Result<(), OpenLogError> {
-    if Layout::find(io, directory).await?.is_some() {
-        return Ok(());
-    }
     // A file has two slots, and a row is stored twice.
     let mut row_bytes = 0;
-    let streams = list_streams(&io.disk, directory).await?.unwrap_or_default().streams;
+    let streams = list_streams(disk, directory).await?.unwrap_or_default().streams;
     for partition in streams.iter().flat_map(|stream| &stream.partitions) {
         // The open reports a directory that cannot be listed, and imports nothing from it.
-        let entries = io.disk.list(&partition.path).await.unwrap_or_default();
+        let entries = disk.list(&partition.path).await.unwrap_or_default();
         let file = entries.iter().find(|entry| entry.name == CHECKPOINT);
         row_bytes += file.map_or(0, |file| file.length_bytes);
     }
@@ -42,7 +38,7 @@ pub async fn check_upgrade_space(
         return Ok(());
     }
     let needed = row_bytes + shards as u64 * EMPTY_TABLE_BYTES;
-    if io.disk.space(directory).await?.available_bytes >= needed {
+    if disk.space(directory).await?.available_bytes >= needed {
         return Ok(());
     }
     Err(lack_of_space(directory, needed))
