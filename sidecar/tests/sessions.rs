@@ -102,8 +102,16 @@ async fn open(address: &str, hello: &Hello) -> (TcpStream, HelloAnswer) {
     (stream, answer.unwrap().unwrap())
 }
 
+/// Skips the lists of special streams, which no test here is about.
 async fn next_message(lane: &mut TcpStream) -> FromVoter {
-    timeout(TIMEOUT, receive(lane, MESSAGE_BYTES_MAX)).await.unwrap().unwrap()
+    loop {
+        match timeout(TIMEOUT, receive(lane, MESSAGE_BYTES_MAX)).await.unwrap().unwrap() {
+            FromVoter::Restoring { .. }
+            | FromVoter::Unclaimed(_)
+            | FromVoter::Compaction { .. } => {}
+            message => return message,
+        }
+    }
 }
 
 async fn renew(lane: &mut TcpStream, sequence: u64) -> RenewalOutcome {
@@ -126,9 +134,7 @@ async fn follow(
     while !wanted(held) {
         let (at, change) = match next_message(lane).await {
             FromVoter::Push(Push { at, change, .. }) => (at, change),
-            FromVoter::Deleted(_) | FromVoter::Restoring { .. } | FromVoter::Unclaimed(_) => {
-                continue;
-            }
+            FromVoter::Deleted(_) => continue,
             other => panic!("{other:?}"),
         };
         assert!(last.is_none_or(|last| last <= at), "{last:?} then {at:?}");

@@ -50,7 +50,7 @@ fn view_takes_layout_7_with_its_first_configuration() {
     assert_eq!((encoded[0], View::decode(&encoded).unwrap()), (7, log.view));
     let bytes = postcard::to_allocvec(&configuration(0, quorum(Uuid::nil(), 2, None), "v"));
     let rest = [0, 0, 0, 0, 0, 1, 2, 1, 1, b'k', 1, 1, b'v'];
-    assert_eq!(bytes.unwrap(), [&[5, 16][..], &[0; 16], &[1, 16], &[0; 16], &rest].concat());
+    assert_eq!(bytes.unwrap(), [&[0, 5, 16][..], &[0; 16], &[1, 16], &[0; 16], &rest].concat());
 }
 
 #[test]

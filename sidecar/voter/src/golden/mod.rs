@@ -65,7 +65,9 @@ impl Sample {
     fn check_data<M: Message + Serialize>(&self) {
         let split = data::split::<M>(self.bytes.clone().into());
         self.check_message(
-            split.map(|(number, message, _)| (data::head(number, &message).into(), message)),
+            split.map(|(number, message, _)| {
+                (data::head(number, &message).into(), (number, message))
+            }),
         );
     }
 
@@ -73,20 +75,27 @@ impl Sample {
     fn check_message(&self, decoded: Result<(Vec<u8>, impl Serialize), WireError>) {
         let Sample { kind, bytes, json } = self;
         let is_retired = RETIRED.iter().any(|(of, variant)| of == kind && json.contains(variant));
-        if is_retired {
+        // Only an append has ever filled in `encoding`, and only the answer to a read `formats`.
+        let is_impossible = match kind.as_str() {
+            "RequestV11" => json.contains(r#"{"Owners""#) && !json.contains(r#""encoding":0"#),
+            "ResponseV11" => json.contains(r#""formats":[{"#) && !json.contains(r#"{"Read""#),
+            _ => false,
+        };
+        if is_retired || is_impossible {
             let is_refused = matches!(decoded, Err(WireError::UnknownMessage { .. }));
             return assert!(is_refused, "{kind} {json}");
         }
         let (encoded, message) = decoded.unwrap_or_else(|error| panic!("{kind} {json}: {error}"));
         assert_eq!(encoded, *bytes, "{kind} {json}");
         let found = facts(&serde_json::to_string(&message).unwrap());
-        let mut lost = facts(json);
-        lost.retain(|fact| {
-            !found.contains(fact) && !RESHAPED.iter().any(|old| fact.starts_with(old))
-        });
-        if !lost.is_empty() {
-            println!("LOST {kind} {lost:?}");
-        }
+        let is_renamed =
+            |fact: &str| RENAMED.iter().any(|&(old, new)| old == fact && found.contains(new));
+        let is_lost = |fact: &&String| {
+            !found.contains(*fact) && !is_renamed(fact) && !DROPPED.contains(&fact.as_str())
+        };
+        let recorded = facts(json);
+        let lost: Vec<_> = recorded.iter().filter(is_lost).collect();
+        assert!(lost.is_empty(), "{kind} {json} has lost {lost:?}");
     }
 
     fn check_voter<T: Serialize + DeserializeOwned + Sync>(&self) {
@@ -129,10 +138,27 @@ const RETIRED: [(&str, &str); 20] = [
     ("LookupV11", r#""WatchRoutes""#),
 ];
 
-/// The recorded names that have no counterpart in today's types.
-const RESHAPED: [&str; 0] = [];
+/// The recorded names of variants, each with today's.
+const RENAMED: [(&str, &str); 13] = [
+    ("Admitted", "Registered"),
+    ("Created", "GroupsCreated"),
+    ("Failed", "Rejected"),
+    ("PromiseRanges", "Promise"),
+    ("PushRanges", "Push"),
+    ("Refused", "CoordinatorsRefused"),
+    ("Refused", "GroupsRefused"),
+    ("RegisterWithVersion", "Register"),
+    ("Unknown", "ConsumersUnknown"),
+    ("Unknown", "Unconfirmed"),
+    ("WatchRoutesAndReplicas", "WatchRoutes"),
+    ("WithOrigin", "ConsumerWithOrigin"),
+    ("Yes", "Confirmed"),
+];
 
-/// Returns the names of the variants in a message, and each plain value with the name of its field.
+/// A wrapper and its unused field, which have no counterpart in today's types.
+const DROPPED: [&str; 3] = ["Data", "encoding=0", "0"];
+
+/// Returns the names of the variants in a message, and each plain value, also with its field's name.
 fn facts(json: &str) -> BTreeSet<String> {
     fn add(facts: &mut BTreeSet<String>, name: &str, value: &Value) {
         match value {
@@ -141,9 +167,12 @@ fn facts(json: &str) -> BTreeSet<String> {
                 facts.extend(name.starts_with(char::is_uppercase).then(|| name.clone()));
                 add(facts, name, field);
             }),
-            // A unit variant, or the number of a request.
-            _ if name.is_empty() => facts.extend(value.as_str().map(str::to_owned)),
-            _ => drop(facts.insert(format!("{name}={value}"))),
+            _ => {
+                facts.insert(value.to_string().trim_matches('"').to_owned());
+                facts.extend(
+                    name.starts_with(char::is_lowercase).then(|| format!("{name}={value}")),
+                );
+            }
         }
     }
     let mut facts = BTreeSet::new();
