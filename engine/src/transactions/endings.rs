@@ -1,4 +1,4 @@
-//! The decided transactions whose ends are on their way to the participants. It does no I/O.
+//! Tracks the delivery of decided transactions to their participants. It does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 

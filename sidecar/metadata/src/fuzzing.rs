@@ -36,7 +36,7 @@ pub fn session_frame(frame: &[u8]) {
     each!(frame: hello::Hello, hello::HelloAnswer, session::FromNode);
     each!(frame: session::Renewal, session::RenewalAnswer, lookup::Lookup, lookup::LookupAnswer);
     each!(frame: routes::RouteUpdates, users::UserUpdate);
-    // The ranges of a push are joined anew when it is encoded, so its bytes may change.
+    // Encoding a push merges its adjacent ranges again, so its bytes may change.
     drop(decode::<session::FromVoter>(frame).map(|message| encode(&message)));
     drop(str::from_utf8(frame).map(from_json::<HealthReport>));
 }
