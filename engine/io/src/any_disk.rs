@@ -10,7 +10,7 @@ use palisade_engine_format::id::BootId;
 use super::any_file::{AnyFile, Call};
 use super::arena::Arena;
 use super::disk;
-use super::disk::{DirectoryEntry, DirectoryLook, DiskError, DiskSpace, OpenMode};
+use super::disk::{DirectoryEntry, DiskError, DiskSpace, Listed, OpenMode};
 use super::failed_syncs::FailedSyncs;
 use super::ring::{RingDisk, RingFile};
 
@@ -62,12 +62,8 @@ impl disk::Disk for AnyDisk {
         self.0.list(path).await
     }
 
-    async fn look_into(
-        &self,
-        directories: Vec<PathBuf>,
-        name: &'static str,
-    ) -> Result<Vec<DirectoryLook>, DiskError> {
-        self.0.look_into(directories, name).await
+    async fn list_all(&self, directories: Vec<PathBuf>) -> Result<Vec<Listed>, DiskError> {
+        self.0.list_all(directories).await
     }
 
     async fn rename(&self, from: &Path, to: &Path) -> Result<(), DiskError> {
@@ -117,11 +113,7 @@ trait DynDisk: Any + Debug {
     fn create_directory<'a>(&'a self, path: &'a Path) -> Call<'a, ()>;
     fn read_file<'a>(&'a self, path: &'a Path) -> Call<'a, Vec<u8>>;
     fn list<'a>(&'a self, path: &'a Path) -> Call<'a, Vec<DirectoryEntry>>;
-    fn look_into(
-        &self,
-        directories: Vec<PathBuf>,
-        name: &'static str,
-    ) -> Call<'_, Vec<DirectoryLook>>;
+    fn list_all(&self, directories: Vec<PathBuf>) -> Call<'_, Vec<Listed>>;
     fn rename<'a>(&'a self, from: &'a Path, to: &'a Path) -> Call<'a, ()>;
     fn link<'a>(&'a self, from: &'a Path, to: &'a Path) -> Call<'a, ()>;
     fn remove<'a>(&'a self, path: &'a Path) -> Call<'a, ()>;
@@ -166,12 +158,8 @@ impl<D: disk::Disk> DynDisk for D {
         Box::pin(disk::Disk::list(self, path))
     }
 
-    fn look_into(
-        &self,
-        directories: Vec<PathBuf>,
-        name: &'static str,
-    ) -> Call<'_, Vec<DirectoryLook>> {
-        Box::pin(disk::Disk::look_into(self, directories, name))
+    fn list_all(&self, directories: Vec<PathBuf>) -> Call<'_, Vec<Listed>> {
+        Box::pin(disk::Disk::list_all(self, directories))
     }
 
     fn rename<'a>(&'a self, from: &'a Path, to: &'a Path) -> Call<'a, ()> {

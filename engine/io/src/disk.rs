@@ -47,14 +47,8 @@ pub struct DirectoryEntry {
     pub file_system: u64,
 }
 
-/// The result of [`Disk::look_into`] for one directory.
-#[derive(Debug)]
-pub struct DirectoryLook {
-    /// The directory's entries.
-    pub entries: Result<Vec<DirectoryEntry>, DiskError>,
-    /// The content of the requested file.
-    pub content: Result<Vec<u8>, DiskError>,
-}
+/// The entries of one directory, or why it could not be listed.
+pub type Listed = Result<Vec<DirectoryEntry>, DiskError>;
 
 /// The free and total space of a file system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -152,29 +146,24 @@ pub trait Disk: Clone + std::fmt::Debug + 'static {
     /// [`DiskError`]: the path is missing or is not a directory.
     fn list(&self, path: &Path) -> impl Future<Output = Result<Vec<DirectoryEntry>, DiskError>>;
 
-    /// Lists each directory and reads the small file `name` in it. The results are in the order of
-    /// `directories`.
+    /// Lists each directory. The results are in the order of `directories`.
     ///
-    /// Opening an engine does this for thousands of directories, so an implementation should batch
-    /// the work if it can.
+    /// The engine does this for thousands of directories when it opens, and for hundreds every few
+    /// seconds, so an implementation should batch the work if it can.
     ///
     /// # Errors
     ///
-    /// [`DiskError`]: the whole call failed. Errors of a single directory are in its
-    /// [`DirectoryLook`].
-    fn look_into(
+    /// [`DiskError`]: the whole call failed. The error of a single directory is in its result.
+    fn list_all(
         &self,
         directories: Vec<PathBuf>,
-        name: &'static str,
-    ) -> impl Future<Output = Result<Vec<DirectoryLook>, DiskError>> {
+    ) -> impl Future<Output = Result<Vec<Listed>, DiskError>> {
         async move {
-            let mut looks = Vec::with_capacity(directories.len());
+            let mut listings = Vec::with_capacity(directories.len());
             for directory in &directories {
-                let entries = self.list(directory).await;
-                let content = self.read_file(&directory.join(name)).await;
-                looks.push(DirectoryLook { entries, content });
+                listings.push(self.list(directory).await);
             }
-            Ok(looks)
+            Ok(listings)
         }
     }
 

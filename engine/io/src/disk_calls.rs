@@ -20,7 +20,7 @@ use super::arena::{Extent, SharedExtent};
 use super::block_device::BlockDevice;
 use super::cores::spawn_helper;
 use super::disk::{
-    DirectoryEntry, DirectoryLook, DiskError, DiskOperation, DiskSpace, OpenMode, WriteMode,
+    DirectoryEntry, DiskError, DiskOperation, DiskSpace, Listed, OpenMode, WriteMode,
 };
 use super::extents::is_written;
 use super::failed_syncs::FailedSyncs;
@@ -131,25 +131,16 @@ impl DiskCalls {
         self.run(DiskOperation::List, path, None, list).await
     }
 
-    pub(crate) async fn look_into(
+    pub(crate) async fn list_all(
         &self,
         directories: Vec<PathBuf>,
-        name: &'static str,
-    ) -> Result<Vec<DirectoryLook>, DiskError> {
+    ) -> Result<Vec<Listed>, DiskError> {
         let first = directories.first().cloned().unwrap_or_default();
-        let look = move |directory: &PathBuf| {
-            let file = directory.join(name);
-            let failed = |operation, path: &Path| {
-                let path = path.to_owned();
-                move |source| DiskError::new(operation, &path, None, source)
-            };
-            DirectoryLook {
-                entries: list(directory).map_err(failed(DiskOperation::List, directory)),
-                content: read_file(&file).map_err(failed(DiskOperation::Read, &file)),
-            }
+        let list_one = |path: &PathBuf| {
+            list(path).map_err(|source| DiskError::new(DiskOperation::List, path, None, source))
         };
-        let look_into_all = move |_: &Path| Ok(directories.iter().map(look).collect());
-        self.run(DiskOperation::List, &first, None, look_into_all).await
+        let list_all = move |_: &Path| Ok(directories.iter().map(list_one).collect());
+        self.run(DiskOperation::List, &first, None, list_all).await
     }
 
     pub(crate) async fn rename(&self, from: &Path, to: &Path) -> Result<(), DiskError> {

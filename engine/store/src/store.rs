@@ -131,7 +131,7 @@ impl Store {
     }
 
     /// Does the work on packs that an open waits for, once the partitions are open.
-    pub fn open_packs(&self) -> LocalBoxFuture<'_, Result<(), SharedError>> {
+    pub fn open_packs(self: &Rc<Self>) -> LocalBoxFuture<'_, Result<(), SharedError>> {
         Box::pin(async move {
             if self.recoverer.has_missed_packs() {
                 audit_shared_files(self).await?;

@@ -1,13 +1,16 @@
 //! An engine on a custom `Disk`, and an engine with a safety rule disabled.
 
+use std::cell::RefCell;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use palisade_engine::error::SpawnError;
 use palisade_engine::id::BootId;
 use palisade_engine::io::arena::Arena;
-use palisade_engine::io::disk::{DirectoryEntry, Disk, DiskError, DiskSpace, OpenMode};
+use palisade_engine::io::disk::{DirectoryEntry, Disk, DiskError, DiskSpace, Listed, OpenMode};
 use palisade_engine::io::transport::Transport;
 use palisade_engine::io::{Environment, FailedSyncs, ShardMain};
 use palisade_engine::{Engine, EngineConfig, ShardIndex};
@@ -21,7 +24,10 @@ use crate::TARGET;
 use crate::names::put;
 
 #[derive(Clone, Debug)]
-struct OwnDisk(SimulatedDisk);
+struct OwnDisk(SimulatedDisk, Rc<RefCell<Listings>>);
+
+/// The number of directories in each call that has listed some.
+type Listings = Vec<usize>;
 
 macro_rules! forward {
     ($($name:ident($($argument:ident: $kind:ty),*) -> $answer:ty;)*) => {$(
@@ -46,12 +52,21 @@ impl Disk for OwnDisk {
         self.0.boot()
     }
 
+    async fn list(&self, path: &Path) -> Result<Vec<DirectoryEntry>, DiskError> {
+        self.1.borrow_mut().push(1);
+        self.0.list(path).await
+    }
+
+    async fn list_all(&self, directories: Vec<PathBuf>) -> Result<Vec<Listed>, DiskError> {
+        self.1.borrow_mut().push(directories.len());
+        self.0.list_all(directories).await
+    }
+
     forward! {
         wait_for_writes(path: &Path) -> ();
         open(path: &Path, mode: OpenMode) -> Self::File;
         create_directory(path: &Path) -> ();
         read_file(path: &Path) -> Vec<u8>;
-        list(path: &Path) -> Vec<DirectoryEntry>;
         rename(from: &Path, to: &Path) -> ();
         remove(path: &Path) -> ();
         remove_directory(path: &Path) -> ();
@@ -74,7 +89,7 @@ impl ShardMain for NamesItsDisk {
 fn servers_run_on_a_custom_disk_or_are_refused_with_an_error() {
     let world = SimulatedWorld::new(1);
     let Environment { disk, transport, runtime, clock } = world.machine().environment(8 << 20);
-    let environment = Environment { disk: OwnDisk(disk), transport, runtime, clock };
+    let environment = Environment { disk: OwnDisk(disk, Rc::default()), transport, runtime, clock };
     let engine = world.run(Engine::open_on(vec![environment], EngineConfig::new("/data")));
     let engine = engine.expect("the engine opens");
     let (told, answer) = oneshot::channel();
@@ -89,6 +104,30 @@ fn servers_run_on_a_custom_disk_or_are_refused_with_an_error() {
     assert!(world.run(answer).expect("it ran").ends_with("OwnDisk"));
     assert_eq!(listening.expect("it listens").port(), 7000);
     put(&world, &engine, "s/0", "still serving");
+}
+
+/// On a real disk, each call wakes a helper thread and then the shard.
+#[test]
+fn idle_shard_lists_all_its_directories_in_one_call_every_five_seconds() {
+    const PARTITIONS: usize = 8;
+    let world = SimulatedWorld::new(1);
+    let Environment { disk, transport, runtime, clock } = world.machine().environment(64 << 20);
+    let listings = Rc::new(RefCell::new(Listings::new()));
+    let environment =
+        Environment { disk: OwnDisk(disk, listings.clone()), transport, runtime, clock };
+    let engine = world.run(Engine::open_on(vec![environment], EngineConfig::new("/data")));
+    let engine = engine.expect("the engine opens");
+    let record: &str = "too large for a pack".repeat(40_000).leak();
+    let fill = |index| put(&world, &engine, &format!("s/{index}"), record);
+    let _open: Vec<_> = (0..PARTITIONS).map(fill).collect();
+    world.runtime().run_for(Duration::from_secs(120));
+    listings.take();
+
+    world.runtime().run_for(Duration::from_secs(60));
+
+    let listings = listings.take();
+    assert!(listings.len() <= 13, "{listings:?}");
+    assert!(listings.iter().any(|directories| *directories >= PARTITIONS), "{listings:?}");
 }
 
 /// Counts the errors that are logged about a rule.

@@ -8,7 +8,7 @@ use tokio::sync::Semaphore;
 
 use crate::arena::{Arena, Extent, SharedExtent};
 use crate::disk::{
-    DirectoryEntry, DirectoryLook, Disk, DiskError, DiskFile, DiskOperation, DiskSpace, OpenMode,
+    DirectoryEntry, Disk, DiskError, DiskFile, DiskOperation, DiskSpace, Listed, OpenMode,
     WriteMode,
 };
 use crate::disk_calls;
@@ -86,12 +86,8 @@ impl Disk for BlockingDisk {
         self.calls.list(path).await
     }
 
-    async fn look_into(
-        &self,
-        directories: Vec<PathBuf>,
-        name: &'static str,
-    ) -> Result<Vec<DirectoryLook>, DiskError> {
-        self.calls.look_into(directories, name).await
+    async fn list_all(&self, directories: Vec<PathBuf>) -> Result<Vec<Listed>, DiskError> {
+        self.calls.list_all(directories).await
     }
 
     async fn rename(&self, from: &Path, to: &Path) -> Result<(), DiskError> {

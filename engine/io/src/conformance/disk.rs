@@ -348,12 +348,12 @@ async fn renames_and_removals_take_effect<D: Disk>(disk: &D, directory: &Path) {
     let whole = disk.read_file(&new).await.expect("the file is read");
     assert_eq!(whole, vec![8; BLOCK_BYTES]);
     let both = vec![directory.to_path_buf(), directory.join("gone")];
-    let looks = disk.look_into(both, "new").await.expect("the call succeeds");
-    let [there, gone] = looks.try_into().expect("one result per directory");
-    assert_eq!(there.content.expect("the file is read"), whole);
-    assert_eq!(there.entries.expect("the directory lists").len(), entries.len());
-    expect_error(gone.entries, DiskOperation::List, ErrorKind::NotFound);
-    expect_error(gone.content, DiskOperation::Read, ErrorKind::NotFound);
+    let listings = disk.list_all(both).await.expect("the call succeeds");
+    let [there, gone] = listings.try_into().expect("one result per directory");
+    assert_eq!(there.expect("the directory lists").len(), entries.len());
+    expect_error(gone, DiskOperation::List, ErrorKind::NotFound);
+    let content = disk.read_file(&directory.join("gone")).await;
+    expect_error(content, DiskOperation::Read, ErrorKind::NotFound);
     if let Err(error) = disk.sync_all(vec![new.clone()]).await {
         assert!(error.is_declined_sync(), "everything is durable, or nothing was tried: {error}");
     }

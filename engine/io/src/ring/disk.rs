@@ -21,7 +21,7 @@ use super::retries::Retries;
 use crate::arena::{Arena, Extent, Region, SharedExtent};
 use crate::cores::spawn_helper;
 use crate::disk::{
-    DirectoryEntry, DirectoryLook, Disk, DiskError, DiskFile, DiskOperation, DiskSpace, OpenMode,
+    DirectoryEntry, Disk, DiskError, DiskFile, DiskOperation, DiskSpace, Listed, OpenMode,
     WriteMode,
 };
 use crate::disk_calls;
@@ -196,12 +196,8 @@ impl Disk for RingDisk {
         self.shared.calls.list(path).await
     }
 
-    async fn look_into(
-        &self,
-        directories: Vec<PathBuf>,
-        name: &'static str,
-    ) -> Result<Vec<DirectoryLook>, DiskError> {
-        self.shared.calls.look_into(directories, name).await
+    async fn list_all(&self, directories: Vec<PathBuf>) -> Result<Vec<Listed>, DiskError> {
+        self.shared.calls.list_all(directories).await
     }
 
     async fn rename(&self, from: &Path, to: &Path) -> Result<(), DiskError> {

@@ -6,6 +6,7 @@
 //! The next append starts a new segment with a new random id.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::path::Path;
 use std::rc::Rc;
 
@@ -13,7 +14,7 @@ use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use palisade_engine_format::id::{PartitionId, PartitionIndex, StreamId};
 use palisade_engine_format::{Checkpoint, IDENTITY};
-use palisade_engine_io::disk::{DirectoryLook, Disk, DiskError, DiskOperation, OpenMode};
+use palisade_engine_io::disk::{Disk, DiskError, DiskOperation, Listed, OpenMode};
 
 use super::error::{OpenLogError, failed};
 use super::found::{FoundDirectory, FoundPartition, name_of};
@@ -169,7 +170,7 @@ pub(crate) async fn find_partition(
         found.check_missing();
         return Ok(found);
     }
-    let missing = std::io::ErrorKind::NotFound.into();
+    let missing = ErrorKind::NotFound.into();
     Ok(found.ok_or_else(|| {
         DiskError::new(DiskOperation::Open, &path.join(CHECKPOINT), None, missing)
     })?)
@@ -181,12 +182,10 @@ fn inspect_directories<'a>(
 ) -> LocalBoxFuture<'a, Result<Vec<FoundPartition>, OpenLogError>> {
     Box::pin(async move {
         let paths: Vec<_> = directories.iter().map(|directory| directory.path.clone()).collect();
-        let inspection = async || {
-            require_descriptors(store.env.disk.look_into(paths.clone(), CHECKPOINT).await?)
-        };
-        let inspections = store.env.with_file_descriptor(inspection).await?;
-        let mut found = Vec::with_capacity(inspections.len());
-        for (directory, DirectoryLook { entries, content }) in directories.iter().zip(inspections) {
+        let list = async || require_descriptors(store.env.disk.list_all(paths.clone()).await?);
+        let listings = store.env.with_file_descriptor(list).await?;
+        let mut found = Vec::with_capacity(listings.len());
+        for (directory, entries) in directories.iter().zip(listings) {
             let PartitionDirectory { id, path, is_link } = directory;
             let entries = match entries {
                 Ok(entries) => entries,
@@ -204,6 +203,16 @@ fn inspect_directories<'a>(
                 }
                 continue;
             }
+            let file = path.join(CHECKPOINT);
+            let content = if entries.iter().any(|entry| entry.name == CHECKPOINT) {
+                let read = async || store.env.disk.read_file(&file).await;
+                match store.env.with_file_descriptor(read).await {
+                    Err(error) if error.is_out_of_files() => return Err(error.into()),
+                    content => content,
+                }
+            } else {
+                Err(DiskError::new(DiskOperation::Read, &file, None, ErrorKind::NotFound.into()))
+            };
             let checkpoint =
                 decode_checkpoint_file(path, content).map(|it| (RowWriter::of_row(&it), it));
             if let Err(newer @ OpenLogError::Newer { .. }) = checkpoint {
@@ -215,23 +224,13 @@ fn inspect_directories<'a>(
     })
 }
 
-/// Fails if any inspection ran out of file descriptors, because that says nothing about its
-/// partition.
-fn require_descriptors(inspections: Vec<DirectoryLook>) -> Result<Vec<DirectoryLook>, DiskError> {
-    let lacks_descriptor = |inspection: &DirectoryLook| {
-        inspection.entries.as_ref().is_err_and(DiskError::is_out_of_files)
-            || inspection.content.as_ref().is_err_and(DiskError::is_out_of_files)
+/// Fails if any listing ran out of file descriptors, because that says nothing about its partition.
+fn require_descriptors(listings: Vec<Listed>) -> Result<Vec<Listed>, DiskError> {
+    let check = |listed: Listed| match listed {
+        Err(error) if error.is_out_of_files() => Err(error),
+        listed => Ok(listed),
     };
-    if !inspections.iter().any(lacks_descriptor) {
-        return Ok(inspections);
-    }
-    let errors = inspections
-        .into_iter()
-        .flat_map(|inspection| [inspection.entries.err(), inspection.content.err()]);
-    Err(errors
-        .flatten()
-        .find(DiskError::is_out_of_files)
-        .expect("one inspection ran out of descriptors"))
+    listings.into_iter().map(check).collect()
 }
 
 /// Makes the directories of all partitions durable with one sync per file system.

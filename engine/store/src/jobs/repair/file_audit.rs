@@ -9,7 +9,7 @@
 use std::collections::HashMap;
 use std::io;
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{Offset, SegmentId};
 use palisade_engine_format::pack::Run;
 use palisade_engine_format::{ClosedSegment, SegmentState};
-use palisade_engine_io::disk::{DiskError, DiskOperation};
+use palisade_engine_io::disk::{Disk, DiskError, DiskOperation, Listed};
 
 use crate::log::StoredLog;
 use crate::parts::files::error::SharedError;
@@ -58,11 +58,11 @@ impl FileAudit {
     }
 
     async fn run_round(&mut self, store: &Rc<Store>) {
-        warn_if_failed(audit_journal(store).await);
+        let mut audits = Vec::from_iter(Audit::of_journal(store));
         self.rounds_without_packs += 1;
         if self.rounds_without_packs * PACKS_PER_ROUND >= store.packs.table.state().packs().len() {
             self.rounds_without_packs = 0;
-            warn_if_failed(audit_shared_files(store).await);
+            audits.extend(Audit::of_shared_files(store));
         }
         if self.unvisited.is_empty() {
             self.unvisited = store.members.all().iter().map(Rc::downgrade).collect();
@@ -73,9 +73,84 @@ impl FileAudit {
             log.upgrade().is_some_and(|it| it.files.has_directory() && !it.files.is_hot())
         });
         logs.extend(store.hot.all());
-        for log in logs.iter().filter_map(Weak::upgrade).take_while(|_| !store.env.is_closing()) {
-            warn_if_failed(audit_partition(&log).await);
+        audits.extend(logs.iter().filter_map(|log| Audit::of_partition(&log.upgrade()?)));
+        if !audits.is_empty() {
+            warn_if_failed(run_together(store, audits).await);
         }
+    }
+}
+
+/// Lists all directories in one call, because each call wakes a helper thread and the shard.
+async fn run_together(store: &Rc<Store>, audits: Vec<Audit>) -> Result<(), SharedError> {
+    let directories = audits.iter().map(|audit| audit.directory.clone()).collect();
+    let listings = store.env.disk.list_all(directories).await?;
+    let mut pacer = Pacer::new(store.env.runtime.as_ref());
+    for (audit, listed) in audits.into_iter().zip(listings) {
+        if store.env.is_closing() {
+            break;
+        }
+        let files = listed.as_ref().map_or(0, Vec::len);
+        warn_if_failed(audit.compare(store, listed).await);
+        pacer.step(files).await;
+    }
+    Ok(())
+}
+
+/// The audit of one directory, which is yet to be listed.
+struct Audit {
+    directory: PathBuf,
+    needed: Needed,
+}
+
+/// The files that were needed before the listing.
+enum Needed {
+    /// With the least length of each.
+    Journal(Vec<(PathBuf, u64)>),
+    TableAndPacks(Vec<Weak<Pack>>),
+    Segments(Weak<StoredLog>, Vec<ClosedSegment>),
+}
+
+impl Audit {
+    fn of_journal(store: &Store) -> Option<Audit> {
+        let files = store.journal.borrow().files(&store.env.directory);
+        let directory = files.first()?.0.parent()?.to_owned();
+        Some(Audit { directory, needed: Needed::Journal(files) })
+    }
+
+    fn of_shared_files(store: &Store) -> Option<Audit> {
+        let table = &store.packs.table;
+        table.exists().then(|| {
+            let packs = table.state().packs().iter().map(Rc::downgrade).collect();
+            Audit {
+                directory: table.directory().path.clone(),
+                needed: Needed::TableAndPacks(packs),
+            }
+        })
+    }
+
+    fn of_partition(log: &Rc<StoredLog>) -> Option<Audit> {
+        let state = log.state.borrow();
+        let segments: Vec<_> =
+            state.segments.durable_parts().filter(|part| !part.is_packed()).collect();
+        drop(state);
+        (!segments.is_empty() && !log.has_ended()).then(|| Audit {
+            directory: log.directory.to_path_buf(),
+            needed: Needed::Segments(Rc::downgrade(log), segments),
+        })
+    }
+
+    async fn compare(self, store: &Rc<Store>, listed: Listed) -> Result<(), SharedError> {
+        let listing = Listing::from_result(listed)?;
+        match self.needed {
+            Needed::Journal(files) => audit_journal(store, &files, &listing),
+            Needed::TableAndPacks(packs) => audit_table_and_packs(store, &packs, &listing).await?,
+            Needed::Segments(log, segments) => {
+                if let Some(log) = log.upgrade() {
+                    audit_segments(&log, &segments, &listing);
+                }
+            }
+        }
+        Ok(())
     }
 }
 
@@ -93,13 +168,10 @@ fn lost(path: &Path) -> Arc<DiskError> {
 
 /// Stops using a journal that has lost a file. Its entries are still in memory, and are written to
 /// packs and segments.
-async fn audit_journal(store: &Rc<Store>) -> Result<(), SharedError> {
-    let files = || store.journal.borrow().files(&store.env.directory);
-    let before = files();
-    let Some(directory) = before.first().and_then(|(path, _)| path.parent()) else { return Ok(()) };
-    let listing = Listing::read(&store.env.disk, directory).await?;
-    let found = files().into_iter().find(|it| before.contains(it) && listing.lacks(&it.0, it.1));
-    if let Some((path, _)) = found.filter(|_| !store.env.is_closing()) {
+fn audit_journal(store: &Rc<Store>, before: &[(PathBuf, u64)], listing: &Listing) {
+    let files = store.journal.borrow().files(&store.env.directory);
+    let is_lost = |file: &(PathBuf, u64)| before.contains(file) && listing.lacks(&file.0, file.1);
+    if let Some((path, _)) = files.into_iter().find(is_lost) {
         tracing::error!(error = %lost(&path), "the shard has no journal until the next start");
         store.env.counters.lost_journals.add(1);
         store.submit_open_frame();
@@ -108,45 +180,49 @@ async fn audit_journal(store: &Rc<Store>) -> Result<(), SharedError> {
         journal.free_sealed_frames();
         store.run_queue.push_journal();
     }
-    Ok(())
 }
 
 /// Checks the table and the packs. An open that lacks a pack calls this before it answers anything.
-pub(crate) fn audit_shared_files(store: &Store) -> LocalBoxFuture<'_, Result<(), SharedError>> {
+pub(crate) fn audit_shared_files(store: &Rc<Store>) -> LocalBoxFuture<'_, Result<(), SharedError>> {
     Box::pin(async move {
-        let table = &store.packs.table;
-        if !table.exists() {
-            return Ok(());
-        }
-        let before: Vec<_> = table.state().packs().iter().map(Rc::downgrade).collect();
-        let listing = Listing::read(&store.env.disk, &table.directory().path).await?;
-        match table.restore_lost_copies(&listing).await {
-            // No promise and no new segment can become durable any more.
-            Err(error) if error.is_missing() => {
-                let error = lost(&table.directory().path);
-                store.members.all().iter().for_each(|log| log.stop(error.clone()));
-                return Ok(());
-            }
-            restored => restored?,
-        }
-        let length_of = |pack: &Pack| listing.length_bytes(&pack.path).unwrap_or(0);
-        let has_shrunk = |pack: &Rc<Pack>| {
-            length_of(pack) < pack.reported_bytes.get().unwrap_or(pack.entry.data.end.0)
-                && table.state().packs().iter().any(|named| Rc::ptr_eq(named, pack))
-        };
-        let shrunk: Vec<_> = before.iter().filter_map(Weak::upgrade).filter(has_shrunk).collect();
-        if shrunk.is_empty() {
-            return Ok(());
-        }
-        for pack in &shrunk {
-            tracing::error!(path = %pack.path.display(), "a pack is missing or too short");
-            pack.reported_bytes.set(Some(length_of(pack)));
-            // A repair would otherwise find the records intact, through the open file.
-            store.packs.reader.close(pack.entry.id);
-        }
-        let reported = report_incomplete_segments(store).await;
-        reported.inspect_err(|_| shrunk.iter().for_each(|pack| pack.reported_bytes.set(None)))
+        let Some(audit) = Audit::of_shared_files(store) else { return Ok(()) };
+        let listed = store.env.disk.list(&audit.directory).await;
+        audit.compare(store, listed).await
     })
+}
+
+async fn audit_table_and_packs(
+    store: &Store,
+    before: &[Weak<Pack>],
+    listing: &Listing,
+) -> Result<(), SharedError> {
+    let table = &store.packs.table;
+    match table.restore_lost_copies(listing).await {
+        // No promise and no new segment can become durable any more.
+        Err(error) if error.is_missing() => {
+            let error = lost(&table.directory().path);
+            store.members.all().iter().for_each(|log| log.stop(error.clone()));
+            return Ok(());
+        }
+        restored => restored?,
+    }
+    let length_of = |pack: &Pack| listing.length_bytes(&pack.path).unwrap_or(0);
+    let has_shrunk = |pack: &Rc<Pack>| {
+        length_of(pack) < pack.reported_bytes.get().unwrap_or(pack.entry.data.end.0)
+            && table.state().packs().iter().any(|named| Rc::ptr_eq(named, pack))
+    };
+    let shrunk: Vec<_> = before.iter().filter_map(Weak::upgrade).filter(has_shrunk).collect();
+    if shrunk.is_empty() {
+        return Ok(());
+    }
+    for pack in &shrunk {
+        tracing::error!(path = %pack.path.display(), "a pack is missing or too short");
+        pack.reported_bytes.set(Some(length_of(pack)));
+        // A repair would otherwise find the records intact, through the open file.
+        store.packs.reader.close(pack.entry.id);
+    }
+    let reported = report_incomplete_segments(store).await;
+    reported.inspect_err(|_| shrunk.iter().for_each(|pack| pack.reported_bytes.set(None)))
 }
 
 /// The offsets of a segment that have not been trimmed.
@@ -194,19 +270,6 @@ async fn report_incomplete_segments(store: &Store) -> Result<(), SharedError> {
         pacer.step(1).await;
     }
     Ok(())
-}
-
-async fn audit_partition(log: &StoredLog) -> Result<(), SharedError> {
-    let before = segment_files(log);
-    if !before.is_empty() && !log.has_ended() {
-        audit_segments(log, &before, &Listing::read(&log.store.env.disk, &log.directory).await?);
-    }
-    Ok(())
-}
-
-/// The segments of a log that have files of their own.
-fn segment_files(log: &StoredLog) -> Vec<ClosedSegment> {
-    log.state.borrow().segments.durable_parts().filter(|it| !it.is_packed()).collect()
 }
 
 /// Has the lost ones among `segments` repaired. If one of them takes appends, the log stops.

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::path::Path;
 
 use palisade_engine_io::AnyDisk;
-use palisade_engine_io::disk::{DirectoryEntry, Disk, DiskError};
+use palisade_engine_io::disk::{DirectoryEntry, Disk, DiskError, Listed};
 
 /// The names and lengths of a directory's files.
 #[derive(Debug, Default)]
@@ -15,12 +15,16 @@ impl Listing {
         Listing(entries.into_iter().map(|entry| (entry.name, entry.length_bytes)).collect())
     }
 
-    /// Lists a directory. One that does not exist has no files.
-    pub(crate) async fn read(disk: &AnyDisk, directory: &Path) -> Result<Listing, DiskError> {
-        match disk.list(directory).await {
+    /// A directory that does not exist has no files.
+    pub(crate) fn from_result(listed: Listed) -> Result<Listing, DiskError> {
+        match listed {
             Err(error) if error.is_missing() => Ok(Listing::default()),
             entries => entries.map(Listing::of),
         }
+    }
+
+    pub(crate) async fn read(disk: &AnyDisk, directory: &Path) -> Result<Listing, DiskError> {
+        Listing::from_result(disk.list(directory).await)
     }
 
     /// The names, in no particular order.
