@@ -12,7 +12,7 @@ mod current;
 mod expiry;
 mod fetch_sessions;
 mod groups;
-#[path = "../../tests/security/pki.rs"]
+#[path = "../../palisade/tests/security/pki.rs"]
 mod pki;
 mod readers;
 mod records;

@@ -19,7 +19,7 @@ const WAIT: Duration = Duration::from_secs(30);
 
 fn unpack(archive: &str) -> TempDir {
     let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let archive = format!("{}/../tests/released/{archive}", env!("CARGO_MANIFEST_DIR"));
+    let archive = format!("{}/../palisade/tests/released/{archive}", env!("CARGO_MANIFEST_DIR"));
     let mut tar = Command::new("tar");
     tar.args(["--extract", "--gzip", "--no-same-owner", "--file", &archive]);
     assert!(tar.current_dir(&directory).status().unwrap().success());

@@ -27,5 +27,5 @@ fn report_accounts_for_every_record_and_write() {
 fn readme_shows_the_example_that_it_runs() {
     let (_header, code) = include_str!("../examples/embed.rs").split_once("\n\n").unwrap();
 
-    assert!(include_str!("../../README.md").contains(code));
+    assert!(include_str!("../../../README.md").contains(code));
 }

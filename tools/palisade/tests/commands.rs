@@ -298,7 +298,7 @@ fn alerts_and_dashboard_use_only_metrics_that_exist() {
     ));
     // This appears with the first backup, which `backups.rs` checks.
     known.insert("palisade_backup_age_seconds".to_owned());
-    let docs = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/");
+    let docs = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/");
 
     for file in ["alerts.yml", "grafana.json"] {
         let used = metric_names(&std::fs::read_to_string(format!("{docs}{file}")).unwrap());
