@@ -20,7 +20,7 @@ use palisade_benches::scratch::Scratch;
 use palisade_engine::id::PartitionName;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::{Engine, EngineConfig, PartitionSettings};
-use palisade_engine_io::simulated::{SimulatedMachine, SimulatedRuntime};
+use palisade_engine_simulation::{SimulatedMachine, SimulatedRuntime};
 
 /// Set to `case:appends` for the process that runs under callgrind.
 const CHILD: &str = "PALISADE_INSTRUCTIONS_CHILD";
@@ -29,7 +29,7 @@ const ARENA_BYTES: usize = 64 << 20;
 /// The simulated disk's bookkeeping is not part of an append, so counting is off inside this
 /// function. `--collect-atstart` must be repeated after `--toggle-collect`. Source: the Callgrind
 /// manual.
-const SIMULATED_DEVICE: &str = "*simulated::disk_state::DiskState::complete*";
+const SIMULATED_DEVICE: &str = "*simulation::disk_state::DiskState::complete*";
 /// Larger than everything a case appends, so that no roll is counted.
 const SEGMENT_BYTES: u64 = 64 << 20;
 

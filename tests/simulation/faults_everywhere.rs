@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use palisade_engine::io::disk::DiskOperation;
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::Sweep;
 
 use crate::workload::Workload;

@@ -15,7 +15,7 @@ use palisade_engine::{Epoch, Offset, PartitionId, RecordBatch, WallTime};
 use palisade_engine_format::{
     BatchStamp, Chain, DurableMark, GROUP_HEADER_BYTES, NextSegment, SegmentHeader, SegmentPoint,
 };
-use palisade_engine_io::simulated::{
+use palisade_engine_simulation::{
     PowerLoss, SimulatedDisk, SimulatedFile, SimulatedRuntime, SimulatedStorage,
 };
 use palisade_engine_store::{

@@ -15,7 +15,7 @@ use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::{
     AppendOptions, Engine, Partition, Read, Record, RecordBatch, Setting, Subscription,
 };
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::world::name;
 use palisade_tests::{FailureContext, SimulatedWorld, SlowPartitions, Sweep, World};
 

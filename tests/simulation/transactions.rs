@@ -16,7 +16,7 @@ use futures_util::FutureExt;
 use futures_util::future::{join_all, select};
 use palisade_engine::EngineConfig;
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine_io::simulated::SimulatedClockKind::{Boottime, MonotonicRaw, Wall};
+use palisade_engine_simulation::SimulatedClockKind::{Boottime, MonotonicRaw, Wall};
 use palisade_tests::simulated::{DIRECTORY, open_simulated, seed_range};
 use palisade_tests::world::small_segments;
 use palisade_tests::{Crash, FailureContext, SimulatedWorld, Sweep, World, crash_in};

@@ -11,7 +11,7 @@ use palisade_engine::io::runtime::Runtime;
 use palisade_engine::{
     AppendOptions, Durability, Engine, Offset, Partition, Read, RecordBatch, Wait,
 };
-use palisade_engine_io::simulated::FaultKind;
+use palisade_engine_simulation::FaultKind;
 
 use crate::model::Model;
 use crate::world::{NEIGHBOURS_RECORD, Opened, World, boundaries, read_all, seeds};

@@ -13,7 +13,7 @@ use palisade_engine::error::{OpenError, ReadError};
 use palisade_engine::{
     Engine, EngineConfig, Offset, Partition, PartitionId, PartitionName, Read, StoredBatch,
 };
-use palisade_engine_io::simulated::{PowerLoss, SimulatedMachine, SimulatedRuntime};
+use palisade_engine_simulation::{PowerLoss, SimulatedMachine, SimulatedRuntime};
 use palisade_tests::simulated::open_simulated;
 pub(crate) use palisade_tests::simulated::seed_range;
 

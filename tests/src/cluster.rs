@@ -24,7 +24,7 @@ use palisade_engine::{
     AppendOptions, Engine, EngineConfig, Epoch, Partition, PartitionId, PartitionSpec,
 };
 use palisade_engine_format::rules::Rules;
-use palisade_engine_io::simulated::{
+use palisade_engine_simulation::{
     PowerLoss, SimulatedClockKind, SimulatedMachine, SimulatedNetwork, SimulatedRuntime,
     SimulatedStorage,
 };

@@ -8,7 +8,7 @@ use palisade_engine::io::disk::DiskOperation;
 use palisade_engine_format::{
     Checkpoint, DirectoryMode, Identity, SlotWrite, encode_copy_list, place_checkpoint,
 };
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 
 use crate::world::World;
 

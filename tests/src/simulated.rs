@@ -15,7 +15,7 @@ use palisade_engine::io::disk::{Disk, DiskError, DiskFile, OpenMode};
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::{Engine, EngineConfig};
 use palisade_engine_format::rules::Rules;
-use palisade_engine_io::simulated::{
+use palisade_engine_simulation::{
     PowerLoss, SimulatedDisk, SimulatedMachine, SimulatedRuntime, SimulatedStorage,
     SimulatedTransport,
 };

@@ -42,25 +42,3 @@ impl AdmissionClock {
         }
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use crate::simulated::{SimulatedClock, SimulatedRuntime};
-
-    use super::*;
-
-    #[test]
-    fn reading_is_cached_until_the_next_tick() {
-        let runtime = SimulatedRuntime::new(1);
-        let clock = SimulatedClock::new(&runtime);
-        let admission = AdmissionClock::new(Arc::new(clock.clone()));
-        let first = admission.now();
-
-        runtime.run_for(Duration::from_millis(3));
-        assert_eq!(admission.now(), first);
-        runtime.run_for(Duration::from_millis(1));
-
-        assert_eq!(admission.now(), clock.now());
-        assert_ne!(admission.now(), first);
-    }
-}

@@ -376,7 +376,8 @@ pub enum DiskOperation {
 
 impl DiskOperation {
     /// Returns whether this is a sync of a file, of a directory or of a file system.
-    pub(crate) fn is_sync(self) -> bool {
+    #[must_use]
+    pub fn is_sync(self) -> bool {
         matches!(self, DiskOperation::Sync | DiskOperation::SyncAll | DiskOperation::SyncDirectory)
     }
 }

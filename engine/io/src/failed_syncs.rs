@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use super::disk::{DiskError, DiskOperation, WriteMode};
-use super::running_syncs::{RunningSync, RunningSyncs};
+use super::running_syncs::RunningSyncs;
 
 /// How often data is written before the failed syncs of other files count as its own failure.
 const ATTEMPTS_MAX: usize = 3;
@@ -56,7 +56,8 @@ impl FailedSyncs {
 
     /// Counts a sync or a durable write as running until the result is dropped.
     #[inline]
-    pub(crate) fn begin(&self) -> RunningSync<'_> {
+    #[doc(hidden)]
+    pub fn begin(&self) -> impl Sized + '_ {
         self.running.begin()
     }
 
@@ -114,7 +115,8 @@ impl FailedSyncs {
     }
 
     /// Records `error` if it comes from a sync, and returns it.
-    pub(crate) fn note(&self, error: DiskError) -> DiskError {
+    #[doc(hidden)]
+    pub fn note(&self, error: DiskError) -> DiskError {
         if error.operation.is_sync() {
             self.add(&error);
         }
@@ -122,7 +124,8 @@ impl FailedSyncs {
     }
 
     /// Records the error of a durable write, which includes a cache flush, and returns it.
-    pub(crate) fn note_write(&self, mode: WriteMode, error: DiskError) -> DiskError {
+    #[doc(hidden)]
+    pub fn note_write(&self, mode: WriteMode, error: DiskError) -> DiskError {
         // ENOSPC from a write occurs before its flush. ENOSPC from a sync means that a write-back
         // was lost.
         if mode == WriteMode::Durable && !error.is_full() {
@@ -147,15 +150,9 @@ impl FailedSyncs {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
-    use palisade_engine_format::id::{BLOCK_BYTES, Position};
     use rustix::io::Errno;
 
     use super::*;
-    use crate::arena::Arena;
-    use crate::disk::{Disk, DiskFile, OpenMode};
-    use crate::simulated::{Fault, FaultKind, SimulatedRuntime, SimulatedStorage};
 
     fn counts(operation: DiskOperation, errno: Errno) -> bool {
         let failed = FailedSyncs::default();
@@ -202,38 +199,6 @@ mod tests {
         assert!(check(before, "d").is_err());
         assert!(check(before, "other").is_ok());
         assert!(check(failed.count(), "d").is_ok());
-    }
-
-    #[test]
-    fn check_fails_for_a_sync_of_another_shard_that_reports_later() {
-        for operation in [DiskOperation::Sync, DiskOperation::Write] {
-            let runtime = SimulatedRuntime::new(1);
-            let storage = SimulatedStorage::new(&runtime);
-            let own = storage.disk(Arena::new(1 << 20));
-            let other = storage.disk(Arena::new(1 << 20));
-            let fault = FaultKind::CacheLostReportedLate(Duration::from_secs(1));
-            storage.inject(Fault::new(operation, fault).under("/other"));
-
-            let (checked, failed) = runtime.block_on(async {
-                let own_file = own.open("/own".as_ref(), OpenMode::CreateNew).await.unwrap();
-                let other_file = other.open("/other".as_ref(), OpenMode::CreateNew).await.unwrap();
-                let succeeding = async {
-                    own_file.sync().await.unwrap();
-                    own.failed_syncs().check_since(0, own_file.path()).await
-                };
-                let failing = async {
-                    if operation == DiskOperation::Sync {
-                        return other_file.sync().await;
-                    }
-                    let block = other.arena().allocate(BLOCK_BYTES).unwrap().freeze();
-                    other_file.write(block, Position::ZERO, WriteMode::Durable).await
-                };
-                futures_util::future::join(succeeding, failing).await
-            });
-
-            assert!(failed.is_err(), "{operation:?}");
-            assert!(checked.is_err(), "{operation:?}");
-        }
     }
 
     // A thin-provisioned device that is out of space fails write-backs with ENOSPC.

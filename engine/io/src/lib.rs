@@ -1,4 +1,4 @@
-//! The engine's disk, transport, runtime and clock: on io_uring, on blocking calls, and simulated.
+//! The engine's disk, transport, runtime and clock: on io_uring and on blocking calls.
 //! This is the only crate with `unsafe` code.
 //!
 //! This crate is a part of `palisade-engine`, and has no stable API of its own.
@@ -13,7 +13,7 @@ mod block_device;
 pub mod blocking;
 mod byte_stream;
 pub mod clock;
-#[doc(hidden)]
+#[cfg(any(test, feature = "conformance"))]
 pub mod conformance;
 #[doc(hidden)]
 pub mod cores;
@@ -47,8 +47,6 @@ mod running_syncs;
 pub mod runtime;
 #[cfg(test)]
 mod runtime_tests;
-#[doc(hidden)]
-pub mod simulated;
 mod sockets;
 mod syncfs;
 mod system_clock;

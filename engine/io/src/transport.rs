@@ -13,7 +13,8 @@ use super::tls::{LayerState, PeerIdentity};
 pub const FRAME_BYTES_MAX: usize = 16 << 20;
 
 /// The most bytes in one frame of a transport that carries a byte stream in frames.
-pub(crate) const PIECE_BYTES_MAX: usize = 64 << 10;
+#[doc(hidden)]
+pub const PIECE_BYTES_MAX: usize = 64 << 10;
 
 /// Opens and accepts connections. Each thread has its own, and it is not `Send`.
 pub trait Transport: Clone + std::fmt::Debug + 'static {

@@ -11,9 +11,10 @@ use palisade_engine_io::blocking::{BlockingDisk, TokioTransport};
 use palisade_engine_io::disk::Disk;
 use palisade_engine_io::ring::{RingDisk, RingTransport};
 use palisade_engine_io::runtime::{LocalFuture, Runtime, Turn};
-use palisade_engine_io::simulated::{SimulatedDisk, SimulatedTransport};
 use palisade_engine_io::transport::Transport;
 use palisade_engine_io::{Environment, ShardMain};
+#[cfg(feature = "simulation")]
+use palisade_engine_simulation::{SimulatedDisk, SimulatedTransport};
 
 use super::replica_port::ReplicaTask;
 use crate::shard::Task;
@@ -61,9 +62,12 @@ impl EnvironmentType {
 
     /// Returns the task constructor for `M` if the shards use a disk and transport of this crate.
     pub(super) fn built_in<M: ShardMain + Send + 'static>(self) -> Option<MakeTask<M>> {
+        #[cfg(feature = "simulation")]
+        if let Some(task) = self.exactly::<M, SimulatedDisk, SimulatedTransport>() {
+            return Some(task);
+        }
         self.exactly::<M, RingDisk, RingTransport>()
             .or(self.exactly::<M, BlockingDisk, TokioTransport>())
-            .or(self.exactly::<M, SimulatedDisk, SimulatedTransport>())
     }
 
     /// Creates a task that accepts or serves connections of other replicas.

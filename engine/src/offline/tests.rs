@@ -11,10 +11,10 @@ use futures_util::future::join_all;
 use palisade_engine_format::id::{PartitionName, Position};
 use palisade_engine_format::record_batch::RecordBatch;
 use palisade_engine_io::disk::DiskOperation;
-use palisade_engine_io::simulated::{
+use palisade_engine_protocol::AppendOptions;
+use palisade_engine_simulation::{
     Fault, FaultKind as Strike, PowerLoss, SimulatedMachine, SimulatedRuntime,
 };
-use palisade_engine_protocol::AppendOptions;
 use palisade_engine_store::{PartitionSettings, segment_path};
 
 use super::contents::Inspect;

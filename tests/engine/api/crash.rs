@@ -17,7 +17,7 @@ use palisade_engine::{
     AppendOptions, BATCHES_KEPT, Engine, EngineConfig, Partition, PartitionSettings, Producer,
     Read, RecordBatch,
 };
-use palisade_engine_io::simulated::{PowerLoss, SimulatedMachine, SimulatedRuntime};
+use palisade_engine_simulation::{PowerLoss, SimulatedMachine, SimulatedRuntime};
 use palisade_tests::Sweep;
 
 /// The virtual time within which a run must finish.

@@ -10,7 +10,7 @@ use palisade_engine::{
     AppendOptions, Engine, EngineConfig, Partition, PartitionSettings, PartitionSpec, Read,
     RecordBatch,
 };
-use palisade_engine_io::simulated::{Fault, FaultKind, SimulatedMachine, SimulatedRuntime};
+use palisade_engine_simulation::{Fault, FaultKind, SimulatedMachine, SimulatedRuntime};
 
 fn config() -> EngineConfig {
     let mut config = EngineConfig::new("/data");

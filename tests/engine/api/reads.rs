@@ -14,7 +14,7 @@ use palisade_engine::{
     ARENA_BYTES_MIN, AppendOptions, Engine, EngineConfig, IoChoice, Partition, Read, RecordBatch,
     StoredBatch, Verification,
 };
-use palisade_engine_io::simulated::{SimulatedMachine, SimulatedRuntime};
+use palisade_engine_simulation::{SimulatedMachine, SimulatedRuntime};
 
 use crate::support::{batch, config, name, partition, records, scratch, wait};
 

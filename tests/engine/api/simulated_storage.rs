@@ -15,7 +15,7 @@ use palisade_engine_io::arena::{Arena, SharedExtent};
 use palisade_engine_io::conformance::check_disk;
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode, WriteMode};
 use palisade_engine_io::runtime::Runtime;
-use palisade_engine_io::simulated::{
+use palisade_engine_simulation::{
     Fault, FaultKind, PowerLoss, SimulatedDisk, SimulatedFile, SimulatedRuntime, SimulatedStorage,
 };
 

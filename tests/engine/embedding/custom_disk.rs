@@ -15,7 +15,7 @@ use palisade_engine::io::transport::Transport;
 use palisade_engine::io::{Environment, FailedSyncs, ShardMain};
 use palisade_engine::{Engine, EngineConfig, ShardIndex};
 use palisade_engine_format::rules::{Rule, Rules};
-use palisade_engine_io::simulated::{SimulatedDisk, SimulatedTransport};
+use palisade_engine_simulation::{SimulatedDisk, SimulatedTransport};
 use palisade_tests::{RealWorld, SimulatedWorld, World};
 use tokio::sync::oneshot;
 use tracing::span;

@@ -8,7 +8,7 @@ use palisade_engine::{
     AppendOptions, Compression, Offset, Partition, Producer, Read, Record, RecordBatch, Sequences,
     WallTime,
 };
-use palisade_engine_io::simulated::SimulatedClockKind::Wall;
+use palisade_engine_simulation::SimulatedClockKind::Wall;
 use palisade_tests::world::name;
 use palisade_tests::{RealWorld, SimulatedWorld, World};
 

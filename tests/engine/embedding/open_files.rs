@@ -6,7 +6,7 @@ use std::time::Duration;
 use palisade_engine::error::{AppendError, ChangeError, CreateError, UnknownReason};
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::{AppendOptions, Appended, Engine, Offset, Partition};
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::world::name;
 use palisade_tests::{Child, FailureContext, RealWorld, SimulatedWorld, World, batch, read_log};
 use rustix::process::{Resource, Rlimit, setrlimit};

@@ -14,7 +14,7 @@ use palisade_engine::{
     AppendOptions, Durability, Engine, Epoch, IoChoice, Partition, PartitionId, PartitionSettings,
     PartitionSpec,
 };
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::world::{name, small_segments};
 use palisade_tests::{
     Crash, FailureContext, RealWorld, SimulatedWorld, SlowPartitions, Workload, World, batch,

@@ -6,7 +6,7 @@ use palisade_engine::Durability;
 use palisade_engine::cluster::GateEvent;
 use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::Cluster;
 use palisade_tests::cluster::PARTITION;
 

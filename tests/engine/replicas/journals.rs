@@ -7,7 +7,7 @@ use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::{Offset, PartitionSettings};
 use palisade_engine_format::Checkpoint;
 use palisade_engine_format::rules::Rules;
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::Cluster;
 use palisade_tests::cluster::PARTITION;
 use palisade_tests::rows::rows_in;

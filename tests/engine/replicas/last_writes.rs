@@ -9,7 +9,7 @@ use palisade_engine::id::{BLOCK_BYTES, Position};
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::{AppendOptions, Durability};
 use palisade_engine_format::rules::Rules;
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::Sweep;
 use palisade_tests::{Cluster, Workload, batch};
 

@@ -15,7 +15,7 @@ use palisade_engine::io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMo
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::{AppendOptions, Engine, Epoch, PartitionId, PartitionName};
 use palisade_engine_format::{LedgerEntry, encode_ledger};
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::simulated::{Crash, crash_everywhere, crash_in};
 use palisade_tests::world::small_segments;
 use palisade_tests::{SimulatedWorld, Workload, World, batch};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::future::join;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::{Durability, Offset, PartitionSettings};
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::Cluster;
 use palisade_tests::rows::table_write;
 use palisade_tests::world::small_segments;

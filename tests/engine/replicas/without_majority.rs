@@ -7,7 +7,7 @@ use palisade_engine::cluster::{GateEvent, GrantOutcome, SelfElectError};
 use palisade_engine::error::{AppendError, ReadError};
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::{Durability, Freshness, Offset, Read};
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::Cluster;
 use palisade_tests::cluster::PARTITION;
 

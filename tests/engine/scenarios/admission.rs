@@ -9,7 +9,7 @@ use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::{AppendOptions, Engine, Partition, Read, RecordBatch, Subscription};
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::slow_partitions::{medium_journal, small_journal};
 use palisade_tests::world::name;
 use palisade_tests::{RealWorld, SimulatedWorld, SlowPartitions, World};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::{AppendOptions, Offset, Partition, RecordBatch, WallTime};
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::slow_partitions::medium_journal;
 use palisade_tests::{SimulatedWorld, SlowPartitions, World};
 

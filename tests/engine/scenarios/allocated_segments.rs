@@ -7,7 +7,7 @@ use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::status::ShardMetrics;
 use palisade_engine::{AppendOptions, Engine, Partition};
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::mounted::{EXT4, FileSystem, Mounted, XFS};
 use palisade_tests::world::name;
 use palisade_tests::{

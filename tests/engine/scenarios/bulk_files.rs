@@ -9,7 +9,7 @@ use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::{Engine, IoChoice, Partition, offline};
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::rows::rows_in;
 use palisade_tests::slow_partitions::medium_journal;
 use palisade_tests::{

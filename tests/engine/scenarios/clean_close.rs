@@ -6,7 +6,7 @@ use bytes::Bytes;
 use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::{AppendOptions, Engine, Offset, Partition};
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::rows::only_row;
 use palisade_tests::{SimulatedWorld, World, batch, read_log};
 

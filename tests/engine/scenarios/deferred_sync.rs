@@ -10,7 +10,7 @@ use palisade_engine::status::ShardMetrics;
 use palisade_engine::{
     Append, AppendOptions, Durability, Engine, EngineConfig, Offset, Partition, Read, Wait,
 };
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::world::name;
 use palisade_tests::{Crash, SimulatedWorld, Workload, World, batch, read_log};
 

@@ -8,7 +8,7 @@ use futures_util::FutureExt;
 use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::{AppendOptions, Engine, Offset, Partition};
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::world::name;
 use palisade_tests::{
     SimulatedWorld, SlowPartitions, Workload, World, batch, crash_everywhere, crash_in, read_log,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::join;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::{AppendOptions, Engine, EngineConfig, Partition, offline};
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::log::read_log;
 use palisade_tests::simulated::seed_range;
 use palisade_tests::world::name;

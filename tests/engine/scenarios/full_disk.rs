@@ -9,7 +9,7 @@ use palisade_engine::{
     AppendOptions, Engine, EngineConfig, Epoch, Offset, Partition, PartitionId, PartitionSettings,
     PartitionSpec,
 };
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::mounted::{EXT4, FileSystem, Mounted, XFS};
 use palisade_tests::real::run_real;
 use palisade_tests::rows::{only_row, table_write};

@@ -4,7 +4,7 @@ use palisade_engine::id::BLOCK_BYTES;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::{AppendOptions, Offset};
 use palisade_engine_format::GroupHeader;
-use palisade_engine_io::simulated::{Fault, FaultKind, PowerLoss};
+use palisade_engine_simulation::{Fault, FaultKind, PowerLoss};
 use palisade_tests::{RealWorld, SimulatedWorld, Workload, World, batch, read_log, segment_files};
 
 use crate::TARGET;

@@ -15,7 +15,7 @@ use palisade_engine::status::ReplicaFault;
 use palisade_engine::{
     AppendOptions, Engine, EngineConfig, Offset, Partition, PartitionId, Read, WallTime, offline,
 };
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::rows::table_write;
 use palisade_tests::simulated::{DIRECTORY, open_simulated};
 use palisade_tests::slow_partitions::FEW_PARTITIONS;

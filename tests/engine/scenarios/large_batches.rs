@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::{BATCH_BYTES_MAX, Engine, RecordBatch, ShardLimits, offline};
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::{
     RealWorld, SimulatedWorld, SlowPartitions, World, crash_everywhere, crash_in,
 };

@@ -10,7 +10,7 @@ use palisade_engine::io::runtime::Runtime;
 use palisade_engine::{
     AppendOptions, Appended, Engine, Epoch, Offset, Partition, PartitionId, PartitionSpec,
 };
-use palisade_engine_io::simulated::SimulatedClockKind;
+use palisade_engine_simulation::SimulatedClockKind;
 use palisade_tests::world::{name, small_segments};
 use palisade_tests::{SimulatedWorld, World, batch};
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::{AppendOptions, Engine};
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::world::name;
 use palisade_tests::{RealWorld, SimulatedWorld, Workload, World, batch, read_log};
 

@@ -4,7 +4,7 @@
 use futures_util::future::join_all;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::{AppendOptions, Engine, Offset, Partition};
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::simulated::{Crash, FailureContext, crash_in};
 use palisade_tests::world::name;
 use palisade_tests::{SimulatedWorld, Sweep, World, batch};

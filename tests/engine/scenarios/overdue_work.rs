@@ -13,7 +13,7 @@ use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::{AppendOptions, Engine, Offset, Partition, Record, RecordBatch, Setting};
-use palisade_engine_io::simulated::{Fault, FaultKind, SimulatedClockKind};
+use palisade_engine_simulation::{Fault, FaultKind, SimulatedClockKind};
 use palisade_tests::keyed_log::{Triples, compacted};
 use palisade_tests::{KeyedLog, RealWorld, SimulatedWorld, World};
 

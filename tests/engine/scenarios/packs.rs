@@ -11,7 +11,7 @@ use palisade_engine::{
     AppendOptions, Engine, IoChoice, Offset, Partition, PartitionSettings, Producer,
     RetentionLimits, Verification, WallTime, offline,
 };
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::slow_partitions::small_journal;
 use palisade_tests::{
     Crash, RealWorld, SimulatedWorld, SlowPartitions, World, batch, crash_everywhere, crash_in,

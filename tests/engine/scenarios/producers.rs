@@ -9,7 +9,7 @@ use palisade_engine::transactions::{Decision, TransactionId};
 use palisade_engine::{
     AppendOptions, Appended, BATCHES_KEPT, Durability, Offset, Partition, Producer, RecordBatch,
 };
-use palisade_engine_io::simulated::SimulatedClockKind::Wall;
+use palisade_engine_simulation::SimulatedClockKind::Wall;
 use palisade_tests::{Crash, RealWorld, SimulatedWorld, World, read_log};
 
 use crate::TARGET;

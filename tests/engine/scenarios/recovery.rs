@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use palisade_engine::{AppendOptions, EngineConfig, Offset};
-use palisade_engine_io::simulated::FaultKind;
+use palisade_engine_simulation::FaultKind;
 use palisade_tests::Sweep;
 use palisade_tests::rows::{only_row, rows_in, table_write};
 use palisade_tests::simulated::{DIRECTORY, open_simulated};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::{Engine, Partition, Read, Wait, offline};
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::mounted::{Mounted, XFS};
 use palisade_tests::simulated::seed_range;
 use palisade_tests::slow_partitions::medium_journal;

@@ -8,7 +8,7 @@ use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::status::ShardMetrics;
 use palisade_engine::{AppendOptions, Engine, EngineConfig, Offset, Verification};
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::world::name;
 use palisade_tests::{
     ReadLog, RealWorld, SimulatedWorld, Workload, World, batch, crash_everywhere, crash_in,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use palisade_engine::{AppendOptions, Offset, Partition, WallTime};
-use palisade_engine_io::simulated::{PowerLoss, SimulatedClockKind};
+use palisade_engine_simulation::{PowerLoss, SimulatedClockKind};
 use palisade_tests::{RealWorld, SimulatedWorld, Workload, World, batch, read_log};
 
 use crate::TARGET;

@@ -7,7 +7,7 @@ use palisade_engine::error::{AppendError, OpenError, ReadError};
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::{AppendOptions, Engine, Offset, Read};
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::world::name;
 use palisade_tests::{
     ReadLog, RealWorld, SegmentFile, SimulatedWorld, Workload, World, batch, crash_everywhere,

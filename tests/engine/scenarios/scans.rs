@@ -7,7 +7,7 @@ use futures_util::future::join;
 use palisade_engine::error::ReadError;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::{AppendOptions, Engine, EngineConfig, Offset, Partition, Read, WallTime};
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::world::name;
 use palisade_tests::{SimulatedWorld, Workload, World, batch};
 

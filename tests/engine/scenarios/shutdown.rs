@@ -7,7 +7,7 @@ use futures_util::FutureExt;
 use futures_util::future::{join, join_all};
 use palisade_engine::error::{AppendError, OpenError, ReadError};
 use palisade_engine::{AppendOptions, Durability, Engine, IoChoice, Offset, Read, Wait};
-use palisade_engine_io::simulated::FaultKind;
+use palisade_engine_simulation::FaultKind;
 use palisade_tests::rows::table_write;
 use palisade_tests::world::name;
 use palisade_tests::{RealWorld, SimulatedWorld, Workload, World, batch, read_log};

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::{AppendOptions, Engine, Partition, PartitionSettings};
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::world::name;
 use palisade_tests::{Crash, SimulatedWorld, Workload, World, batch, read_log, segment_files};
 

@@ -11,7 +11,7 @@ use palisade_engine::groups::Groups;
 use palisade_engine::keyed::KeyedState;
 use palisade_engine::queue::{Queue, QueueError};
 use palisade_engine::{Engine, Offset, Partition, PartitionName, Read, StoredBatch};
-use palisade_engine_io::simulated::SimulatedClockKind;
+use palisade_engine_simulation::SimulatedClockKind;
 use palisade_object_store::SimulatedStore;
 use palisade_tests::{Crash, SimulatedWorld, World, crash_in};
 

@@ -7,7 +7,7 @@ use palisade_engine::blocking::LocalEngine;
 use palisade_engine::error::OpenError;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::{Engine, EngineConfig, blocking};
-use palisade_engine_io::simulated::SimulatedClockKind::{Boottime, MonotonicRaw, Wall};
+use palisade_engine_simulation::SimulatedClockKind::{Boottime, MonotonicRaw, Wall};
 use palisade_tests::real::TIMEOUT;
 use palisade_tests::simulated::{DIRECTORY, open_simulated};
 use palisade_tests::world::small_segments;

@@ -4,7 +4,7 @@
 //! A copy is started only after the metadata has a later stamp. A more recent copy cannot be
 //! detected.
 
-use palisade_engine_io::simulated::SimulatedRuntime;
+use palisade_engine_simulation::SimulatedRuntime;
 use palisade_sidecar::types::Refusal;
 use palisade_sidecar_metadata::state::Command;
 

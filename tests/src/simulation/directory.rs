@@ -8,7 +8,7 @@ use std::path::Path;
 use palisade_engine::id;
 use palisade_engine::id::Position;
 use palisade_engine_format::Identity;
-use palisade_engine_io::simulated::{SimulatedMachine, SimulatedRuntime};
+use palisade_engine_simulation::{SimulatedMachine, SimulatedRuntime};
 use palisade_sidecar_metadata::state::{DirectoryHistory, StorageId};
 use uuid::Uuid;
 

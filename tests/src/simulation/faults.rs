@@ -11,7 +11,7 @@ use palisade_engine::cluster::Policy;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::status::PartitionStatus;
-use palisade_engine_io::simulated::{
+use palisade_engine_simulation::{
     Fault, FaultKind, PowerLoss, SimulatedClockKind, SimulatedRuntime,
 };
 use palisade_sidecar::types::{Duty, Reason};

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use palisade_engine::io::clock::Clock;
 use palisade_engine::{Epoch, PartitionId, id};
-use palisade_engine_io::simulated::{SimulatedClock, SimulatedClockKind, SimulatedRuntime};
+use palisade_engine_simulation::{SimulatedClock, SimulatedClockKind, SimulatedRuntime};
 use palisade_sidecar::types::{OperationId, Refusal};
 use palisade_sidecar_metadata::state;
 use palisade_sidecar_metadata::state::{

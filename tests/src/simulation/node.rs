@@ -13,7 +13,7 @@ use palisade_engine::cluster::{Coordinator, GrantError, Lease, RetentionGate};
 use palisade_engine::id::{NodeId, StorageId};
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::{Engine, EngineConfig, Epoch, PartitionId};
-use palisade_engine_io::simulated::{SimulatedMachine, SimulatedNetwork, SimulatedRuntime};
+use palisade_engine_simulation::{SimulatedMachine, SimulatedNetwork, SimulatedRuntime};
 use palisade_sidecar::types::Refusal;
 use palisade_sidecar_metadata::state;
 use palisade_sidecar_metadata::state::{Command, GrantView, RegisterNode};

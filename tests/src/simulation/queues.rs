@@ -11,7 +11,7 @@ use futures_util::future::{Either, select};
 use palisade_engine::RecordBatch;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::queue::{Delivery, Queue, QueueError, QueueSettings, Settlement, delayed};
-use palisade_engine_io::simulated::SimulatedRuntime;
+use palisade_engine_simulation::SimulatedRuntime;
 use palisade_sidecar::types::Policy;
 use palisade_workload::queue_history::QueueHistory;
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::{Either, select};
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine_io::simulated::SimulatedRuntime;
+use palisade_engine_simulation::SimulatedRuntime;
 use palisade_sidecar::types::Policy;
 use palisade_sidecar_metadata::state::StorageId;
 

@@ -11,9 +11,7 @@ use palisade_engine::error::ReadError;
 use palisade_engine::io::clock::Clock;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::{Epoch, Partition, PartitionId, Read};
-use palisade_engine_io::simulated::{
-    SimulatedClock, SimulatedNetwork, SimulatedRuntime, TaskGroup,
-};
+use palisade_engine_simulation::{SimulatedClock, SimulatedNetwork, SimulatedRuntime, TaskGroup};
 use palisade_sidecar::types::StreamKind;
 use palisade_sidecar_metadata::state;
 use palisade_sidecar_metadata::state::{Command, CreateStream, Done, StreamSettings};

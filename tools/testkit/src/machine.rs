@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use palisade_engine::id::Position;
-use palisade_engine_io::simulated::network::{
+use palisade_engine_simulation::network::{
     DELAY_DEFAULT, drop_large_requests, set_dropping_large, set_refusing,
 };
-use palisade_engine_io::simulated::storage::set_hung;
-use palisade_engine_io::simulated::{PowerLoss, SimulatedClockKind, SimulatedMachine};
+use palisade_engine_simulation::storage::set_hung;
+use palisade_engine_simulation::{PowerLoss, SimulatedClockKind, SimulatedMachine};
 
 use crate::process::Process;
 use crate::world::World;

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use std::rc::Rc;
 
 use palisade_engine_io::clock::Clock as _;
-use palisade_engine_io::simulated::network::with_byte_streams;
-use palisade_engine_io::simulated::{
+use palisade_engine_simulation::network::with_byte_streams;
+use palisade_engine_simulation::{
     SimulatedClock, SimulatedMachine, SimulatedNetwork, SimulatedRuntime,
 };
 use tokio::sync::oneshot;

@@ -4,7 +4,7 @@ use palisade_engine_format::LogPoint;
 use palisade_engine_format::id::Offset;
 use palisade_engine_format::rules::Rules;
 use palisade_engine_io::disk::DiskOperation;
-use palisade_engine_io::simulated::{Fault, FaultKind, SimulatedMachine, SimulatedRuntime};
+use palisade_engine_simulation::{Fault, FaultKind, SimulatedMachine, SimulatedRuntime};
 use palisade_engine_store::{ChangeError, PartitionSettings};
 
 use crate::log::Log;

@@ -19,8 +19,8 @@ use palisade_engine_format::rules::Rules;
 use palisade_engine_format::{DirectoryMode, IDENTITY, Identity};
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile, OpenMode, WriteMode};
 use palisade_engine_io::runtime::Runtime;
-use palisade_engine_io::simulated::{PowerLoss, SimulatedMachine, SimulatedRuntime};
 use palisade_engine_io::{AnyDisk, Environment};
+use palisade_engine_simulation::{PowerLoss, SimulatedMachine, SimulatedRuntime};
 use palisade_engine_store::{
     Layout, LogCounters, PartitionSettings, PartitionSpec, ShardLimits, Store, StoreSetup,
     StoredLog, find_partitions,

@@ -18,10 +18,12 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::rc::Rc;
 
+#[cfg(feature = "simulation")]
 use palisade_engine::io::Environment;
 use palisade_engine::io::clock::Clock;
 use palisade_engine::io::runtime::LocalFuture;
-use palisade_engine_io::simulated::{SimulatedDisk, SimulatedTransport};
+#[cfg(feature = "simulation")]
+use palisade_engine_simulation::{SimulatedDisk, SimulatedTransport};
 use uuid::Uuid;
 
 use self::files::FileSystem;
@@ -43,6 +45,7 @@ pub trait SimulatedHost {
     /// Runs `main` in place of a thread.
     fn spawn(&self, main: LocalFuture<()>);
     /// The environment of one shard.
+    #[cfg(feature = "simulation")]
     fn environment(&self, arena_bytes: usize) -> Environment<SimulatedDisk, SimulatedTransport>;
 }
 

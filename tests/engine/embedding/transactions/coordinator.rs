@@ -16,7 +16,7 @@ use palisade_engine::transactions::{
     Decision, Participant, Phase, Session, TIMEOUT_DEFAULT, TransactionError, TransactionId,
 };
 use palisade_engine::{Partition, PartitionId, id};
-use palisade_engine_io::simulated::SimulatedClockKind::Wall;
+use palisade_engine_simulation::SimulatedClockKind::Wall;
 use palisade_tests::world::name;
 use palisade_tests::{SimulatedWorld, World};
 

@@ -7,7 +7,7 @@ use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::transactions::{Decision, TransactionError};
 use palisade_engine::{AppendOptions, Offset, RecordBatch};
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 use palisade_tests::simulated::DIRECTORY;
 use palisade_tests::{SimulatedWorld, World, crash_everywhere, crash_in};
 

@@ -11,7 +11,7 @@ use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::{AppendOptions, Appended, Epoch, Freshness, Offset, Read};
 use palisade_engine_format::rules::Rules;
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 
 use crate::cluster::{Cluster, PARTITION};
 use crate::simulation::content;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine_format::rules::{Rule, Rules};
-use palisade_engine_io::simulated::{Fault, FaultKind};
+use palisade_engine_simulation::{Fault, FaultKind};
 
 use super::driver::{Driver, STEP};
 use crate::cluster::PARTITION;

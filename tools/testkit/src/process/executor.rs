@@ -16,7 +16,7 @@ use futures_util::task::AtomicWaker;
 use palisade_engine::io::as_other_thread;
 use palisade_engine_io::clock::Clock as _;
 use palisade_engine_io::runtime::{LocalFuture, Runtime, Turn};
-use palisade_engine_io::simulated::{SimulatedClock, TaskGroup};
+use palisade_engine_simulation::{SimulatedClock, TaskGroup};
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::host::{HostFuture, SimulatedHost};
 use send_wrapper::SendWrapper;

@@ -19,8 +19,8 @@ use palisade_engine_io::arena::Extent;
 use palisade_engine_io::disk::{
     Disk as _, DiskError, DiskFile as _, DiskSpace, OpenMode, WriteMode,
 };
-use palisade_engine_io::simulated::disk::without_latency;
-use palisade_engine_io::simulated::{SimulatedDisk, SimulatedFile, SimulatedStorage};
+use palisade_engine_simulation::disk::without_latency;
+use palisade_engine_simulation::{SimulatedDisk, SimulatedFile, SimulatedStorage};
 use palisade_sidecar_metadata::host::files::{Exchange, File, FileLock, FileSystem, Mode};
 use send_wrapper::SendWrapper;
 

@@ -17,10 +17,8 @@ use palisade_engine_io::Environment;
 use palisade_engine_io::clock::Clock;
 use palisade_engine_io::disk::Disk as _;
 use palisade_engine_io::runtime::{LocalFuture, Runtime as _};
-use palisade_engine_io::simulated::{
-    PowerLoss, SimulatedDisk, SimulatedMachine, SimulatedTransport,
-};
 use palisade_engine_io::transport::Transport as _;
+use palisade_engine_simulation::{PowerLoss, SimulatedDisk, SimulatedMachine, SimulatedTransport};
 use palisade_sidecar_metadata::host::files::FileSystem;
 use palisade_sidecar_metadata::host::net::{SimulatedListener, SimulatedSocket};
 use palisade_sidecar_metadata::host::{HostFuture, SimulatedHost};

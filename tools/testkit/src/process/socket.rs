@@ -8,9 +8,9 @@ use std::task::{Context, Poll, ready};
 use std::{fmt, io};
 
 use bytes::Bytes;
-use palisade_engine_io::simulated::transport::end_output;
-use palisade_engine_io::simulated::{self, SimulatedConnection};
 use palisade_engine_io::transport::{Connection as _, Listener as _, TransportError};
+use palisade_engine_simulation::SimulatedConnection;
+use palisade_engine_simulation::transport::end_output;
 use palisade_sidecar_metadata::host::HostFuture;
 use palisade_sidecar_metadata::host::net::{self, SimulatedListener, SimulatedSocket};
 use send_wrapper::SendWrapper;
@@ -29,13 +29,13 @@ pub(super) fn io_error(error: TransportError) -> io::Error {
 
 #[derive(Debug)]
 pub(super) struct Listener {
-    listener: SendWrapper<Rc<simulated::SimulatedListener>>,
+    listener: SendWrapper<Rc<palisade_engine_simulation::SimulatedListener>>,
     input: Input,
 }
 
 impl Listener {
     pub(super) fn boxed(
-        listener: simulated::SimulatedListener,
+        listener: palisade_engine_simulation::SimulatedListener,
         input: Input,
     ) -> Box<dyn SimulatedListener> {
         Box::new(Listener { listener: SendWrapper::new(Rc::new(listener)), input })

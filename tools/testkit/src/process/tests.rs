@@ -4,8 +4,8 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use bytes::Bytes;
-use palisade_engine_io::simulated::network::set_dropping_large;
 use palisade_engine_io::transport::{Connection as _, Listener as _};
+use palisade_engine_simulation::network::set_dropping_large;
 use palisade_sidecar_metadata::host::files::Mode;
 use palisade_sidecar_metadata::host::{self, net};
 use palisade_sidecar_metadata::net::stream::Stream;

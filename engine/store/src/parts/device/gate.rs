@@ -258,7 +258,7 @@ mod tests {
     use std::pin::{Pin, pin};
     use std::task::{Context, Poll, Waker};
 
-    use palisade_engine_io::simulated::{SimulatedClock, SimulatedRuntime};
+    use palisade_engine_simulation::{SimulatedClock, SimulatedRuntime};
 
     use super::*;
 

@@ -263,7 +263,7 @@ pub(crate) struct ChunkSource {
 
 #[cfg(test)]
 mod tests {
-    use palisade_engine_io::simulated::{SimulatedClock, SimulatedRuntime};
+    use palisade_engine_simulation::{SimulatedClock, SimulatedRuntime};
 
     use super::*;
 

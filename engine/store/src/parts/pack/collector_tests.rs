@@ -20,8 +20,8 @@ use palisade_engine_format::{
 };
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile, OpenMode};
 use palisade_engine_io::runtime::Runtime;
-use palisade_engine_io::simulated::{PowerLoss, SimulatedMachine, SimulatedRuntime};
 use palisade_engine_io::{AnyDisk, Environment};
+use palisade_engine_simulation::{PowerLoss, SimulatedMachine, SimulatedRuntime};
 
 use super::Pack;
 use super::collector::{PackCollector, PackOwner};

@@ -9,7 +9,7 @@ use palisade_engine_format::{BATCH_HEADER_BYTES, BatchStamp, WallTime};
 use palisade_engine_io::AnyDisk;
 use palisade_engine_io::arena::Arena;
 use palisade_engine_io::runtime::Runtime;
-use palisade_engine_io::simulated::{SimulatedRuntime, SimulatedStorage};
+use palisade_engine_simulation::{SimulatedRuntime, SimulatedStorage};
 
 use super::Pack;
 use super::reader::PackReader;

@@ -14,7 +14,7 @@ use palisade_engine_format::{
 };
 use palisade_engine_io::arena::{Arena, SharedExtent};
 use palisade_engine_io::disk::{Disk, DiskFile, WriteMode};
-use palisade_engine_io::simulated::{
+use palisade_engine_simulation::{
     SimulatedDisk, SimulatedFile, SimulatedRuntime, SimulatedStorage,
 };
 

@@ -4,7 +4,7 @@ use palisade_engine_format::id::{Offset, Position, SegmentId};
 use palisade_engine_format::{DurableMark, NextSegment, SegmentHeader, SegmentPoint, WallTime};
 use palisade_engine_io::arena::Arena;
 use palisade_engine_io::disk::{Disk, DiskFile, DiskOperation, OpenMode};
-use palisade_engine_io::simulated::{Fault, FaultKind, PowerLoss};
+use palisade_engine_simulation::{Fault, FaultKind, PowerLoss};
 
 use super::closing::{load_footer, load_index, rebuild_footer};
 use super::file::{FillStep, make_segment, make_segment_throttled};

@@ -235,7 +235,7 @@ mod tests {
 
     use palisade_engine_io::arena::Arena;
     use palisade_engine_io::disk::{OpenMode, WriteMode};
-    use palisade_engine_io::simulated::{
+    use palisade_engine_simulation::{
         SimulatedDisk, SimulatedFile, SimulatedRuntime, SimulatedStorage,
     };
 

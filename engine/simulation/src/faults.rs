@@ -6,7 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::disk::DiskOperation;
+use palisade_engine_io::disk::DiskOperation;
 
 /// What happens to an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub enum FaultKind {
 }
 
 impl FaultKind {
-    pub(super) fn error(self) -> Option<io::Error> {
+    pub(crate) fn error(self) -> Option<io::Error> {
         match self {
             FaultKind::Io | FaultKind::CacheLost | FaultKind::CacheLostReportedLate(_) => {
                 Some(rustix::io::Errno::IO.into())
@@ -97,19 +97,19 @@ impl Fault {
 
 /// The pending faults.
 #[derive(Debug, Default)]
-pub(super) struct FaultPlan(Vec<Fault>);
+pub(crate) struct FaultPlan(Vec<Fault>);
 
 impl FaultPlan {
-    pub(super) fn add(&mut self, fault: Fault) {
+    pub(crate) fn add(&mut self, fault: Fault) {
         self.0.push(fault);
     }
 
-    pub(super) fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.0.clear();
     }
 
     /// Returns the fault that hits this operation. If several match, the earliest planned one wins.
-    pub(super) fn next_match(
+    pub(crate) fn next_match(
         &mut self,
         operation: DiskOperation,
         path: &Path,

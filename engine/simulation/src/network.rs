@@ -13,8 +13,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use fastrand::Rng;
 
-use super::runtime::{Scheduler, SimulatedRuntime};
-use super::transport::SimulatedTransport;
+use crate::runtime::{Scheduler, SimulatedRuntime};
+use crate::transport::SimulatedTransport;
 
 /// The default range of a frame's latency.
 pub const DELAY_DEFAULT: Range<Duration> = Duration::from_micros(30)..Duration::from_micros(500);
@@ -27,13 +27,13 @@ const FIRST_FREE_PORT: u16 = 49_152;
 
 /// One of the two ends of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Side {
+pub(crate) enum Side {
     Client,
     Server,
 }
 
 impl Side {
-    pub(super) fn other(self) -> Side {
+    pub(crate) fn other(self) -> Side {
         match self {
             Side::Client => Side::Server,
             Side::Server => Side::Client,
@@ -43,7 +43,7 @@ impl Side {
 
 /// A message in transit on a link.
 #[derive(Debug)]
-pub(super) enum Packet {
+pub(crate) enum Packet {
     Frame(Bytes),
     /// The sender has closed the connection (FIN).
     End,
@@ -53,7 +53,7 @@ pub(super) enum Packet {
 
 /// The state of one end of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum EndState {
+pub(crate) enum EndState {
     Open,
     /// This end closed the connection.
     Closed,
@@ -65,21 +65,21 @@ pub(super) enum EndState {
 
 /// One end of a link, with its received frames and the packets in transit to it.
 #[derive(Debug)]
-pub(super) struct End {
-    pub(super) address: SocketAddr,
-    pub(super) state: EndState,
-    pub(super) inbox: VecDeque<Bytes>,
+pub(crate) struct End {
+    pub(crate) address: SocketAddr,
+    pub(crate) state: EndState,
+    pub(crate) inbox: VecDeque<Bytes>,
     /// Whether the peer has closed the connection.
-    pub(super) is_ended: bool,
+    pub(crate) is_ended: bool,
     /// The bytes sent to this end that its owner has not received yet. They fill the sender's
     /// window.
-    pub(super) unread_bytes: usize,
+    pub(crate) unread_bytes: usize,
     /// The packets in transit to this end, each with its earliest arrival time.
     transit: VecDeque<(Duration, Packet)>,
-    pub(super) receiver: Option<Waker>,
+    pub(crate) receiver: Option<Waker>,
     /// The FIFO queue of sends from this end that wait for an earlier send or for window space.
-    pub(super) sends: VecDeque<u64>,
-    pub(super) senders: Vec<Waker>,
+    pub(crate) sends: VecDeque<u64>,
+    pub(crate) senders: Vec<Waker>,
 }
 
 impl End {
@@ -97,7 +97,7 @@ impl End {
         }
     }
 
-    pub(super) fn wake_all(&mut self) {
+    pub(crate) fn wake_all(&mut self) {
         self.senders.drain(..).chain(self.receiver.take()).for_each(Waker::wake);
     }
 
@@ -115,12 +115,12 @@ impl End {
 
 /// A connection: the client's end and the server's.
 #[derive(Debug)]
-pub(super) struct Link {
+pub(crate) struct Link {
     ends: [End; 2],
 }
 
 impl Link {
-    pub(super) fn end(&mut self, side: Side) -> &mut End {
+    pub(crate) fn end(&mut self, side: Side) -> &mut End {
         &mut self.ends[side as usize]
     }
 
@@ -132,21 +132,21 @@ impl Link {
 
 /// A listening socket.
 #[derive(Debug)]
-pub(super) struct Listening {
-    pub(super) id: u64,
-    pub(super) pending: VecDeque<u64>,
-    pub(super) waker: Option<Waker>,
+pub(crate) struct Listening {
+    pub(crate) id: u64,
+    pub(crate) pending: VecDeque<u64>,
+    pub(crate) waker: Option<Waker>,
 }
 
 #[derive(Debug)]
-pub(super) struct NetworkState {
-    pub(super) random: Rng,
-    pub(super) links: BTreeMap<u64, Link>,
-    pub(super) listeners: HashMap<SocketAddr, Listening>,
+pub(crate) struct NetworkState {
+    pub(crate) random: Rng,
+    pub(crate) links: BTreeMap<u64, Link>,
+    pub(crate) listeners: HashMap<SocketAddr, Listening>,
     delays: HashMap<(IpAddr, IpAddr), Range<Duration>>,
     blocked: HashSet<(IpAddr, IpAddr)>,
     down: HashSet<IpAddr>,
-    pub(super) refusing: HashSet<IpAddr>,
+    pub(crate) refusing: HashSet<IpAddr>,
     /// The hosts that drop large packets, each with whether it drops only its own requests.
     dropping_large: HashMap<IpAddr, bool>,
     /// The process that runs on each host, by number.
@@ -157,32 +157,32 @@ pub(super) struct NetworkState {
 }
 
 impl NetworkState {
-    pub(super) fn next_id(&mut self) -> u64 {
+    pub(crate) fn next_id(&mut self) -> u64 {
         self.last_id += 1;
         self.last_id
     }
 
-    pub(super) fn take_port(&mut self) -> u16 {
+    pub(crate) fn take_port(&mut self) -> u16 {
         let port = self.free_port;
         self.free_port = port.checked_add(1).unwrap_or(FIRST_FREE_PORT);
         port
     }
 
-    pub(super) fn process_of(&self, host: IpAddr) -> u64 {
+    pub(crate) fn process_of(&self, host: IpAddr) -> u64 {
         self.processes.get(&host).copied().unwrap_or(0)
     }
 
-    pub(super) fn passes(&self, from: IpAddr, to: IpAddr) -> bool {
+    pub(crate) fn passes(&self, from: IpAddr, to: IpAddr) -> bool {
         !self.blocked.contains(&(from, to))
             && !self.down.contains(&from)
             && !self.down.contains(&to)
     }
 
-    pub(super) fn wait_for_change(&mut self, waker: &Waker) {
+    pub(crate) fn wait_for_change(&mut self, waker: &Waker) {
         self.waiting_for_change.push(waker.clone());
     }
 
-    pub(super) fn draw_delay(&mut self, from: IpAddr, to: IpAddr) -> Duration {
+    pub(crate) fn draw_delay(&mut self, from: IpAddr, to: IpAddr) -> Duration {
         let range = self.delays.get(&(from, to)).cloned().unwrap_or(DELAY_DEFAULT);
         let nanoseconds = |duration: Duration| u64::try_from(duration.as_nanos()).expect("short");
         let least = nanoseconds(range.start);
@@ -190,7 +190,7 @@ impl NetworkState {
         Duration::from_nanos(self.random.u64(least..=most.max(least)))
     }
 
-    pub(super) fn add_link(&mut self, client: SocketAddr, server: SocketAddr) -> u64 {
+    pub(crate) fn add_link(&mut self, client: SocketAddr, server: SocketAddr) -> u64 {
         let id = self.next_id();
         self.links.insert(id, Link { ends: [End::new(client), End::new(server)] });
         id
@@ -202,7 +202,7 @@ impl NetworkState {
 pub struct SimulatedNetwork {
     scheduler: Rc<Scheduler>,
     state: Rc<RefCell<NetworkState>>,
-    pub(super) has_byte_streams: bool,
+    pub(crate) has_byte_streams: bool,
 }
 
 /// Creates a network on which each frame follows its length, as on TCP. One end of a connection can
@@ -344,16 +344,16 @@ impl SimulatedNetwork {
         self.deliver_delayed();
     }
 
-    pub(super) fn scheduler(&self) -> &Rc<Scheduler> {
+    pub(crate) fn scheduler(&self) -> &Rc<Scheduler> {
         &self.scheduler
     }
 
-    pub(super) fn state(&self) -> RefMut<'_, NetworkState> {
+    pub(crate) fn state(&self) -> RefMut<'_, NetworkState> {
         self.state.borrow_mut()
     }
 
     /// Sends a packet from one end of a link to the other.
-    pub(super) fn send_packet(&self, link_id: u64, from: Side, packet: Packet) {
+    pub(crate) fn send_packet(&self, link_id: u64, from: Side, packet: Packet) {
         let mut state = self.state.borrow_mut();
         let Some(link) = state.links.get_mut(&link_id) else { return };
         let sender = link.end(from).address.ip();
@@ -370,7 +370,7 @@ impl SimulatedNetwork {
     }
 
     /// Removes a link once both ends are closed or gone.
-    pub(super) fn forget_if_over(&self, link_id: u64) {
+    pub(crate) fn forget_if_over(&self, link_id: u64) {
         let mut state = self.state.borrow_mut();
         if state.links.get(&link_id).is_some_and(Link::is_over) {
             state.links.remove(&link_id);

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use super::request::Request;
-use crate::disk::WriteMode;
+use crate::request::Request;
+use palisade_engine_io::disk::WriteMode;
 
 /// One operation in this many is slow.
 const SLOW_ONE_IN: u32 = 16;
@@ -14,7 +14,7 @@ const SLOW_ONE_IN: u32 = 16;
 const SLOW_FACTOR: u32 = 12;
 
 /// Draws a latency, from a range wide enough that operations finish out of order.
-pub(super) fn draw(request: &Request, random: &mut Rng) -> Duration {
+pub(crate) fn draw(request: &Request, random: &mut Rng) -> Duration {
     let (least, most) = match request {
         Request::Write { mode: WriteMode::Written, .. } => (10, 150),
         Request::Write { .. } => (40, 400),

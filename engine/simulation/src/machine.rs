@@ -7,15 +7,15 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use super::clock::SimulatedClock;
-use super::disk::SimulatedDisk;
-use super::file_content::PowerLoss;
-use super::network::SimulatedNetwork;
-use super::runtime::{Scheduler, SimulatedRuntime, TaskGroup};
-use super::storage::SimulatedStorage;
-use super::transport::SimulatedTransport;
-use crate::arena::Arena;
-use crate::environment::Environment;
+use crate::clock::SimulatedClock;
+use crate::disk::SimulatedDisk;
+use crate::file_content::PowerLoss;
+use crate::network::SimulatedNetwork;
+use crate::runtime::{Scheduler, SimulatedRuntime, TaskGroup};
+use crate::storage::SimulatedStorage;
+use crate::transport::SimulatedTransport;
+use palisade_engine_io::arena::Arena;
+use palisade_engine_io::environment::Environment;
 
 /// A machine that runs one process at a time. `Clone` shares it.
 #[derive(Clone, Debug)]
@@ -171,9 +171,9 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::clock::Clock;
-    use crate::disk::{Disk, OpenMode};
-    use crate::transport::{Connection, Listener, Transport};
+    use palisade_engine_io::clock::Clock;
+    use palisade_engine_io::disk::{Disk, OpenMode};
+    use palisade_engine_io::transport::{Connection, Listener, Transport};
 
     #[test]
     fn killed_process_stops_and_the_next_one_finds_its_files() {

@@ -110,23 +110,23 @@ impl<T: Clone> Versions<T> {
 
 /// A file's blocks and length.
 #[derive(Clone, Debug, Default)]
-pub(super) struct FileContent {
+pub(crate) struct FileContent {
     blocks: BTreeMap<u64, Versions<Block>>,
     length_bytes: Versions<u64>,
 }
 
 impl FileContent {
-    pub(super) fn length_bytes(&self) -> u64 {
+    pub(crate) fn length_bytes(&self) -> u64 {
         *self.length_bytes.visible()
     }
 
     /// Returns the disk space that the file uses. Holes use none.
-    pub(super) fn allocated_bytes(&self) -> u64 {
+    pub(crate) fn allocated_bytes(&self) -> u64 {
         self.blocks.len() as u64 * BLOCK_BYTES_U64
     }
 
     /// Returns the additional disk space that a write would use.
-    pub(super) fn bytes_to_allocate(&self, position: u64, length: usize) -> u64 {
+    pub(crate) fn bytes_to_allocate(&self, position: u64, length: usize) -> u64 {
         let (first, end) = block_range(position, length);
         let present = self.blocks.range(first..end).count() as u64;
         (end - first - present) * BLOCK_BYTES_U64
@@ -134,7 +134,7 @@ impl FileContent {
 
     /// Fills `buffer` from `position` with the visible content, up to the end of the file. Returns
     /// the number of bytes read.
-    pub(super) fn read(&self, position: u64, buffer: &mut [u8]) -> usize {
+    pub(crate) fn read(&self, position: u64, buffer: &mut [u8]) -> usize {
         let rest = self.length_bytes().saturating_sub(position);
         let count = usize::try_from(rest).unwrap_or(usize::MAX).min(buffer.len());
         for (index, chunk) in buffer[..count].chunks_mut(BLOCK_BYTES).enumerate() {
@@ -148,7 +148,7 @@ impl FileContent {
     }
 
     /// Writes whole blocks, unsynced.
-    pub(super) fn write(&mut self, number: u64, position: u64, bytes: &[u8]) {
+    pub(crate) fn write(&mut self, number: u64, position: u64, bytes: &[u8]) {
         for (index, chunk) in (position / BLOCK_BYTES_U64..).zip(bytes.chunks(BLOCK_BYTES)) {
             self.blocks.entry(index).or_default().push(number, block_of(chunk));
         }
@@ -159,7 +159,7 @@ impl FileContent {
     }
 
     /// Makes the blocks of a range durable as they are, and the length with them (`RWF_DSYNC`).
-    pub(super) fn make_range_durable(&mut self, number: u64, position: u64, length: usize) {
+    pub(crate) fn make_range_durable(&mut self, number: u64, position: u64, length: usize) {
         let (first, end) = block_range(position, length);
         for (_, block) in self.blocks.range_mut(first..end) {
             block.make_durable(number);
@@ -169,7 +169,7 @@ impl FileContent {
 
     /// Applies a failed write: each block holds the old bytes, the new bytes or a mix, all
     /// unsynced.
-    pub(super) fn write_in_part(
+    pub(crate) fn write_in_part(
         &mut self,
         number: u64,
         position: u64,
@@ -195,7 +195,7 @@ impl FileContent {
     }
 
     /// Reserves blocks up to a length without writing or syncing them.
-    pub(super) fn allocate(&mut self, number: u64, length_bytes: u64) {
+    pub(crate) fn allocate(&mut self, number: u64, length_bytes: u64) {
         for index in 0..length_bytes.div_ceil(BLOCK_BYTES_U64) {
             self.blocks
                 .entry(index)
@@ -206,12 +206,12 @@ impl FileContent {
         }
     }
 
-    pub(super) fn is_prewritten(&self) -> bool {
+    pub(crate) fn is_prewritten(&self) -> bool {
         self.blocks.values().all(|block| !block.is_unwritten)
     }
 
     /// Truncates or extends the file without syncing it.
-    pub(super) fn set_length(&mut self, number: u64, length_bytes: u64) {
+    pub(crate) fn set_length(&mut self, number: u64, length_bytes: u64) {
         let first_truncated = length_bytes / BLOCK_BYTES_U64;
         let kept = block_rest(length_bytes);
         for (index, block) in self.blocks.range_mut(first_truncated..) {
@@ -226,7 +226,7 @@ impl FileContent {
     }
 
     /// Makes everything written up to `number` durable.
-    pub(super) fn sync(&mut self, number: u64) {
+    pub(crate) fn sync(&mut self, number: u64) {
         self.blocks.values_mut().for_each(|block| block.make_durable(number));
         self.length_bytes.make_durable(number);
         self.drop_blocks_past_end();
@@ -234,13 +234,13 @@ impl FileContent {
 
     /// Makes in-place overwrites up to `number` durable, but not the length or writes to unwritten
     /// extents.
-    pub(super) fn sync_in_place(&mut self, number: u64) {
+    pub(crate) fn sync_in_place(&mut self, number: u64) {
         let in_place = self.blocks.values_mut().filter(|block| !block.is_unwritten);
         in_place.for_each(|block| block.make_durable(number));
     }
 
     /// Applies a failed sync: no later sync makes the writes up to `number` durable.
-    pub(super) fn fail_sync(&mut self, number: u64, random: &mut Rng) {
+    pub(crate) fn fail_sync(&mut self, number: u64, random: &mut Rng) {
         self.lose_unsynced(number, random);
         // The kernel keeps the new length in memory, regardless of the length on the medium.
         let length = self.length_bytes();
@@ -249,12 +249,12 @@ impl FileContent {
     }
 
     /// Loses the unsynced block writes up to `number`. Reads may or may not still see them.
-    pub(super) fn lose_unsynced(&mut self, number: u64, random: &mut Rng) {
+    pub(crate) fn lose_unsynced(&mut self, number: u64, random: &mut Rng) {
         self.blocks.values_mut().for_each(|block| block.forget_unsynced(number, random));
     }
 
     /// Applies a power cut. Afterwards only the content of the medium remains.
-    pub(super) fn lose_power(&mut self, loss: PowerLoss, random: &mut Rng) {
+    pub(crate) fn lose_power(&mut self, loss: PowerLoss, random: &mut Rng) {
         let length = choose(&self.length_bytes.candidates(), loss, random);
         self.length_bytes.settle(length);
         for block in self.blocks.values_mut().filter(|block| !block.unsynced.is_empty()) {
@@ -272,7 +272,7 @@ impl FileContent {
     }
 
     /// Overwrites bytes both on the medium and in the cache, as a faulty device would.
-    pub(super) fn corrupt(&mut self, mut position: u64, mut bytes: &[u8]) {
+    pub(crate) fn corrupt(&mut self, mut position: u64, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             let start = block_rest(position);
             let (part, rest) = bytes.split_at(bytes.len().min(BLOCK_BYTES - start));
@@ -287,7 +287,7 @@ impl FileContent {
     }
 
     /// Sets the file's length both on the medium and in the cache.
-    pub(super) fn corrupt_length(&mut self, length_bytes: u64) {
+    pub(crate) fn corrupt_length(&mut self, length_bytes: u64) {
         self.sync(u64::MAX);
         self.set_length(u64::MAX, length_bytes);
         self.sync(u64::MAX);

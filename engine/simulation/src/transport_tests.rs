@@ -8,9 +8,9 @@ use futures_util::FutureExt;
 use futures_util::future::join;
 
 use super::*;
-use crate::conformance::check_transport;
-use crate::runtime::Runtime;
-use crate::simulated::SimulatedRuntime;
+use crate::SimulatedRuntime;
+use palisade_engine_io::conformance::check_transport;
+use palisade_engine_io::runtime::Runtime;
 
 const MILLISECOND: Duration = Duration::from_millis(1);
 const SEEDS: u64 = 100;

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use palisade_engine_format::{ClockReading, WallTime};
 
-use super::runtime::{SimulatedRuntime, VirtualTime};
-use crate::clock::Clock;
+use crate::runtime::{SimulatedRuntime, VirtualTime};
+use palisade_engine_io::clock::Clock;
 
 /// Wall time at the start of a simulation: a day in 2023, far from 0, which means unknown.
 const WALL_AT_START: Duration = Duration::from_secs(1_700_000_000);

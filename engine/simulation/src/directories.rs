@@ -10,19 +10,19 @@ use std::path::{Component, Path};
 
 use fastrand::Rng;
 
-use super::file_content::PowerLoss;
+use crate::file_content::PowerLoss;
 
 /// The number of a file or directory. Numbers are never reused.
-pub(super) type Inode = u64;
+pub(crate) type Inode = u64;
 
 /// The root directory, which always exists.
 const ROOT: Inode = 0;
 
 /// The target of a directory entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Entry {
-    pub(super) inode: Inode,
-    pub(super) is_directory: bool,
+pub(crate) struct Entry {
+    pub(crate) inode: Inode,
+    pub(crate) is_directory: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -52,14 +52,14 @@ struct Change {
 
 /// The directory tree of one disk.
 #[derive(Clone, Debug)]
-pub(super) struct DirectoryTree {
+pub(crate) struct DirectoryTree {
     directories: BTreeMap<Inode, Directory>,
     changes: Vec<Change>,
     last_inode: Inode,
 }
 
 impl DirectoryTree {
-    pub(super) fn new() -> DirectoryTree {
+    pub(crate) fn new() -> DirectoryTree {
         DirectoryTree {
             directories: std::iter::once((ROOT, Directory::default())).collect(),
             changes: Vec::new(),
@@ -67,13 +67,13 @@ impl DirectoryTree {
         }
     }
 
-    pub(super) fn count_names(&self, inode: Inode) -> usize {
+    pub(crate) fn count_names(&self, inode: Inode) -> usize {
         let entries = self.directories.values().flat_map(|directory| directory.current.values());
         entries.filter(|entry| entry.inode == inode).count()
     }
 
     /// Resolves `path` in the visible tree.
-    pub(super) fn find(&self, path: &Path) -> io::Result<Entry> {
+    pub(crate) fn find(&self, path: &Path) -> io::Result<Entry> {
         let mut entry = Entry { inode: ROOT, is_directory: true };
         for component in path.components() {
             let Component::Normal(name) = component else { continue };
@@ -86,14 +86,14 @@ impl DirectoryTree {
     }
 
     /// Lists a directory.
-    pub(super) fn list(&self, path: &Path) -> io::Result<Vec<(String, Entry)>> {
+    pub(crate) fn list(&self, path: &Path) -> io::Result<Vec<(String, Entry)>> {
         let directory = self.directory(path)?;
         let current = &self.directories[&directory].current;
         Ok(current.iter().map(|(name, entry)| (name.clone(), *entry)).collect())
     }
 
     /// Creates the directory entry of a new file.
-    pub(super) fn create_file(&mut self, number: u64, path: &Path) -> io::Result<Inode> {
+    pub(crate) fn create_file(&mut self, number: u64, path: &Path) -> io::Result<Inode> {
         let (directory, name) = self.split(path)?;
         if self.directories[&directory].current.contains_key(&name) {
             return Err(io::ErrorKind::AlreadyExists.into());
@@ -105,7 +105,7 @@ impl DirectoryTree {
     }
 
     /// Creates a directory, unless it exists.
-    pub(super) fn create_directory(&mut self, number: u64, path: &Path) -> io::Result<()> {
+    pub(crate) fn create_directory(&mut self, number: u64, path: &Path) -> io::Result<()> {
         match self.find(path) {
             Ok(entry) if entry.is_directory => return Ok(()),
             Ok(_) => return Err(io::ErrorKind::AlreadyExists.into()),
@@ -120,7 +120,7 @@ impl DirectoryTree {
     }
 
     /// Renames a file or directory.
-    pub(super) fn rename(&mut self, number: u64, from: &Path, to: &Path) -> io::Result<()> {
+    pub(crate) fn rename(&mut self, number: u64, from: &Path, to: &Path) -> io::Result<()> {
         let entry = self.find(from)?;
         let (from_directory, from_name) = self.split(from)?;
         let (to_directory, to_name) = self.split(to)?;
@@ -139,7 +139,7 @@ impl DirectoryTree {
     }
 
     /// Gives a file a second name.
-    pub(super) fn link(&mut self, number: u64, from: &Path, to: &Path) -> io::Result<()> {
+    pub(crate) fn link(&mut self, number: u64, from: &Path, to: &Path) -> io::Result<()> {
         let entry = self.find(from)?;
         let (directory, name) = self.split(to)?;
         if self.directories[&directory].current.contains_key(&name) {
@@ -153,7 +153,7 @@ impl DirectoryTree {
     }
 
     /// Unlinks a file or removes an empty directory.
-    pub(super) fn remove(
+    pub(crate) fn remove(
         &mut self,
         number: u64,
         path: &Path,
@@ -174,7 +174,7 @@ impl DirectoryTree {
     }
 
     /// Resolves `path`, which must be a directory.
-    pub(super) fn directory(&self, path: &Path) -> io::Result<Inode> {
+    pub(crate) fn directory(&self, path: &Path) -> io::Result<Inode> {
         let entry = self.find(path)?;
         if entry.is_directory {
             return Ok(entry.inode);
@@ -183,7 +183,7 @@ impl DirectoryTree {
     }
 
     /// Makes the changes up to `number` in one directory durable.
-    pub(super) fn sync(&mut self, number: u64, directory: Inode) {
+    pub(crate) fn sync(&mut self, number: u64, directory: Inode) {
         for change in &mut self.changes {
             if change.number <= number && !change.has_failed_sync {
                 change.unsynced.remove(&directory);
@@ -196,7 +196,7 @@ impl DirectoryTree {
     }
 
     /// Makes the changes up to `number` in all directories durable.
-    pub(super) fn sync_all(&mut self, number: u64) {
+    pub(crate) fn sync_all(&mut self, number: u64) {
         for directory in self.directories.keys().copied().collect::<Vec<_>>() {
             self.sync(number, directory);
         }
@@ -204,7 +204,7 @@ impl DirectoryTree {
 
     /// Applies a failed sync: some changes become durable, and no later sync makes the others
     /// durable.
-    pub(super) fn fail_sync(&mut self, number: u64, directory: Inode, random: &mut Rng) {
+    pub(crate) fn fail_sync(&mut self, number: u64, directory: Inode, random: &mut Rng) {
         for change in &mut self.changes {
             if change.number <= number && change.unsynced.contains(&directory) {
                 change.has_failed_sync |= random.bool();
@@ -215,7 +215,7 @@ impl DirectoryTree {
 
     /// Applies a power cut: the tree becomes the durable entries plus the unsynced changes that
     /// survive.
-    pub(super) fn lose_power(&mut self, loss: PowerLoss, random: &mut Rng) {
+    pub(crate) fn lose_power(&mut self, loss: PowerLoss, random: &mut Rng) {
         let changes = std::mem::take(&mut self.changes);
         let is_prefix = random.bool();
         let prefix = random.usize(..=changes.len());
@@ -240,7 +240,7 @@ impl DirectoryTree {
 
     /// Returns every inode that a durable or unsynced entry still references, and drops all other
     /// directories.
-    pub(super) fn collect(&mut self) -> BTreeSet<Inode> {
+    pub(crate) fn collect(&mut self) -> BTreeSet<Inode> {
         let mut live = BTreeSet::new();
         live.insert(ROOT);
         for entry_change in self.changes.iter().flat_map(|change| &change.entry_changes) {

@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
-use crate::runtime::{LocalFuture, Runtime, Turn};
+use palisade_engine_io::runtime::{LocalFuture, Runtime, Turn};
 
 /// The number of polls at one instant after which the run counts as a livelock.
 const POLLS_PER_INSTANT_MAX: u64 = 2_000_000;
@@ -30,10 +30,10 @@ const ROOT_GROUP: u64 = 0;
 
 /// The instant all simulated clocks derive from, in nanoseconds since the simulation began.
 #[derive(Debug, Default)]
-pub(super) struct VirtualTime(AtomicU64);
+pub(crate) struct VirtualTime(AtomicU64);
 
 impl VirtualTime {
-    pub(super) fn now(&self) -> Duration {
+    pub(crate) fn now(&self) -> Duration {
         Duration::from_nanos(self.0.load(Ordering::Relaxed))
     }
 
@@ -176,7 +176,7 @@ impl SimulatedRuntime {
         self.run_until(self.now() + duration);
     }
 
-    pub(super) fn scheduler(&self) -> Rc<Scheduler> {
+    pub(crate) fn scheduler(&self) -> Rc<Scheduler> {
         self.scheduler.clone()
     }
 }
@@ -330,7 +330,7 @@ enum Alarm {
 }
 
 /// The state behind a runtime and its groups.
-pub(super) struct Scheduler {
+pub(crate) struct Scheduler {
     seed: u64,
     now: Arc<VirtualTime>,
     random: RefCell<fastrand::Rng>,
@@ -352,22 +352,22 @@ pub(super) struct Scheduler {
 }
 
 impl Scheduler {
-    pub(super) fn virtual_time(&self) -> Arc<VirtualTime> {
+    pub(crate) fn virtual_time(&self) -> Arc<VirtualTime> {
         self.now.clone()
     }
 
-    pub(super) fn fork_random(&self) -> fastrand::Rng {
+    pub(crate) fn fork_random(&self) -> fastrand::Rng {
         self.random.borrow_mut().fork()
     }
 
-    pub(super) fn new_group(self: Rc<Self>) -> TaskGroup {
+    pub(crate) fn new_group(self: Rc<Self>) -> TaskGroup {
         let group = self.next_id();
         self.groups.borrow_mut().insert(group, GroupState::default());
         TaskGroup { scheduler: self, group }
     }
 
     /// Calls `call` after `delay`, even if the requesting task has ended.
-    pub(super) fn call_after(&self, delay: Duration, call: impl FnOnce() + 'static) {
+    pub(crate) fn call_after(&self, delay: Duration, call: impl FnOnce() + 'static) {
         let key = (self.now.now() + delay, self.next_id());
         self.alarms.borrow_mut().insert(key, Alarm::Call(Box::new(call)));
     }
@@ -396,7 +396,7 @@ impl Scheduler {
         self.woken.add([id]);
     }
 
-    pub(super) fn sleep(self: Rc<Self>, duration: Duration) -> LocalFuture<()> {
+    pub(crate) fn sleep(self: Rc<Self>, duration: Duration) -> LocalFuture<()> {
         let deadline = self.now.now().saturating_add(duration);
         let key = (deadline, self.next_id());
         Box::pin(Sleep { scheduler: self, key })

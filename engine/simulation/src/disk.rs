@@ -9,13 +9,13 @@ use std::sync::Arc;
 
 use palisade_engine_format::id::{BLOCK_BYTES, BootId, Position};
 
-use super::request::{Answer, OpenFile, Request};
-use super::storage::SimulatedStorage;
-use crate::arena::{Arena, Extent, SharedExtent};
-use crate::disk::{
+use crate::request::{Answer, OpenFile, Request};
+use crate::storage::SimulatedStorage;
+use palisade_engine_io::FailedSyncs;
+use palisade_engine_io::arena::{Arena, Extent, SharedExtent};
+use palisade_engine_io::disk::{
     DirectoryEntry, Disk, DiskError, DiskFile, DiskOperation, DiskSpace, OpenMode, WriteMode,
 };
-use crate::failed_syncs::FailedSyncs;
 
 /// The disk of one simulated process. When the process has been killed, its operations never
 /// resolve.
@@ -35,7 +35,7 @@ pub fn without_latency(disk: SimulatedDisk) -> SimulatedDisk {
 }
 
 impl SimulatedDisk {
-    pub(super) fn new(
+    pub(crate) fn new(
         storage: SimulatedStorage,
         process: u64,
         arena: Arena,

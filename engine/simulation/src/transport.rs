@@ -9,8 +9,8 @@ use std::task::Poll;
 
 use bytes::{Bytes, BytesMut};
 
-use super::network::{EndState, Listening, Packet, Side, SimulatedNetwork};
-use crate::transport::{
+use crate::network::{EndState, Listening, Packet, Side, SimulatedNetwork};
+use palisade_engine_io::transport::{
     Connection, FRAME_BYTES_MAX, Listener, PIECE_BYTES_MAX, Transport, TransportError,
 };
 
@@ -27,7 +27,7 @@ pub struct SimulatedTransport {
 }
 
 impl SimulatedTransport {
-    pub(super) fn new(network: SimulatedNetwork, host: IpAddr, process: u64) -> SimulatedTransport {
+    pub(crate) fn new(network: SimulatedNetwork, host: IpAddr, process: u64) -> SimulatedTransport {
         SimulatedTransport { network, host, process }
     }
 

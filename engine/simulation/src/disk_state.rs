@@ -15,14 +15,14 @@ use std::time::Duration;
 use fastrand::Rng;
 use palisade_engine_format::id::{BLOCK_BYTES, BootId};
 
-use super::directories::{DirectoryTree, Entry, Inode};
-use super::faults::{FaultKind, FaultPlan};
-use super::file_content::{FileContent, PowerLoss};
-use super::latency;
-use super::request::{Answer, Completion, OpenFile, Request};
-use crate::arena::Extent;
-use crate::disk::{DirectoryEntry, DiskError, DiskSpace, OpenMode, WriteMode};
-use crate::failed_syncs::FailedSyncs;
+use crate::directories::{DirectoryTree, Entry, Inode};
+use crate::faults::{FaultKind, FaultPlan};
+use crate::file_content::{FileContent, PowerLoss};
+use crate::latency;
+use crate::request::{Answer, Completion, OpenFile, Request};
+use palisade_engine_io::FailedSyncs;
+use palisade_engine_io::arena::Extent;
+use palisade_engine_io::disk::{DirectoryEntry, DiskError, DiskSpace, OpenMode, WriteMode};
 
 /// The capacity of a device unless a test sets one.
 const CAPACITY_BYTES_DEFAULT: u64 = 1 << 40;
@@ -35,7 +35,7 @@ const SECTOR_BYTES: usize = 512;
 
 /// A request that has been submitted and has not completed.
 #[derive(Debug)]
-pub(super) struct Submitted {
+pub(crate) struct Submitted {
     process: u64,
     request: Request,
     fault: Option<FaultKind>,
@@ -45,35 +45,35 @@ pub(super) struct Submitted {
 }
 
 /// A result and the completion that receives it.
-pub(super) type Answered = (Rc<Completion>, Result<Answer, DiskError>);
+pub(crate) type Answered = (Rc<Completion>, Result<Answer, DiskError>);
 
 /// A device and the file system on it.
 #[derive(Debug)]
-pub(super) struct DiskState {
-    pub(super) random: Rng,
-    pub(super) faults: FaultPlan,
-    pub(super) capacity_bytes: u64,
+pub(crate) struct DiskState {
+    pub(crate) random: Rng,
+    pub(crate) faults: FaultPlan,
+    pub(crate) capacity_bytes: u64,
     /// The space that other programs use.
-    pub(super) foreign_bytes: u64,
-    pub(super) open_files_max: usize,
+    pub(crate) foreign_bytes: u64,
+    pub(crate) open_files_max: usize,
     /// The numbers of the handles dropped since the last `note_closed`.
-    pub(super) closed: Rc<RefCell<Vec<u64>>>,
+    pub(crate) closed: Rc<RefCell<Vec<u64>>>,
     names: DirectoryTree,
     files: BTreeMap<Inode, FileContent>,
     /// Open files: the process and the inode.
     handles: HashMap<u64, (u64, Inode)>,
     submitted: BTreeMap<u64, Submitted>,
     /// Counts the power cuts.
-    pub(super) boot: BootId,
+    pub(crate) boot: BootId,
     /// The running process. All earlier ones are dead.
     process: u64,
     /// The failed syncs that the running process has seen.
-    pub(super) failed_syncs: Arc<FailedSyncs>,
+    pub(crate) failed_syncs: Arc<FailedSyncs>,
     operations: u64,
     /// How many of the operations were syncs.
     syncs: u64,
-    pub(super) written_bytes: u64,
-    pub(super) read_bytes: u64,
+    pub(crate) written_bytes: u64,
+    pub(crate) read_bytes: u64,
     crash_at: Option<u64>,
     /// Whether the crash point was reached. No request completes after that.
     is_frozen: bool,
@@ -83,7 +83,7 @@ pub(super) struct DiskState {
 }
 
 impl DiskState {
-    pub(super) fn new(random: Rng) -> DiskState {
+    pub(crate) fn new(random: Rng) -> DiskState {
         DiskState {
             random,
             faults: FaultPlan::default(),
@@ -111,7 +111,7 @@ impl DiskState {
     }
 
     /// Returns a second device, in a state that a power cut could leave this one in now.
-    pub(super) fn snapshot(&mut self) -> DiskState {
+    pub(crate) fn snapshot(&mut self) -> DiskState {
         let mut copy = DiskState {
             names: self.names.clone(),
             files: self.files.clone(),
@@ -129,50 +129,50 @@ impl DiskState {
         }
     }
 
-    pub(super) fn process(&self) -> u64 {
+    pub(crate) fn process(&self) -> u64 {
         self.process
     }
 
-    pub(super) fn operations(&self) -> u64 {
+    pub(crate) fn operations(&self) -> u64 {
         self.operations
     }
 
-    pub(super) fn syncs(&self) -> u64 {
+    pub(crate) fn syncs(&self) -> u64 {
         self.syncs
     }
 
-    pub(super) fn open_files(&mut self) -> usize {
+    pub(crate) fn open_files(&mut self) -> usize {
         self.note_closed();
         self.handles.len()
     }
 
-    pub(super) fn in_flight(&self) -> usize {
+    pub(crate) fn in_flight(&self) -> usize {
         self.submitted.len()
     }
 
-    pub(super) fn set_crash_at(&mut self, operation: Option<u64>) {
+    pub(crate) fn set_crash_at(&mut self, operation: Option<u64>) {
         self.crash_at = operation;
     }
 
-    pub(super) fn is_frozen(&self) -> bool {
+    pub(crate) fn is_frozen(&self) -> bool {
         self.is_frozen
     }
 
-    pub(super) fn watch_crash(&mut self, waker: &Waker) {
+    pub(crate) fn watch_crash(&mut self, waker: &Waker) {
         self.crash_watchers.push(waker.clone());
     }
 
-    pub(super) fn names(&self) -> &DirectoryTree {
+    pub(crate) fn names(&self) -> &DirectoryTree {
         &self.names
     }
 
-    pub(super) fn content(&mut self, path: &Path) -> io::Result<&mut FileContent> {
+    pub(crate) fn content(&mut self, path: &Path) -> io::Result<&mut FileContent> {
         let entry = self.names.find(path)?;
         self.files.get_mut(&entry.inode).ok_or_else(|| io::ErrorKind::IsADirectory.into())
     }
 
     /// Renames durably, independently of any process.
-    pub(super) fn move_away(&mut self, from: &Path, to: &Path) -> io::Result<()> {
+    pub(crate) fn move_away(&mut self, from: &Path, to: &Path) -> io::Result<()> {
         let number = self.next_number();
         self.names.rename(number, from, to)?;
         self.names.sync_all(number);
@@ -180,7 +180,7 @@ impl DiskState {
     }
 
     /// Submits a request. Returns its number and latency, or `None` if it will never complete.
-    pub(super) fn submit(
+    pub(crate) fn submit(
         &mut self,
         process: u64,
         request: Request,
@@ -228,7 +228,7 @@ impl DiskState {
     /// This is never inlined, because the instruction-count benchmark stops counting at this
     /// symbol.
     #[inline(never)]
-    pub(super) fn complete(&mut self, number: u64) -> Option<Answered> {
+    pub(crate) fn complete(&mut self, number: u64) -> Option<Answered> {
         if self.is_frozen {
             return None;
         }
@@ -265,7 +265,7 @@ impl DiskState {
     /// Only writes land late, because the device completes them on its own. Every other operation
     /// runs on a thread of the process, and the directory lock is not released until the last
     /// thread has exited.
-    pub(super) fn kill_process(&mut self, late_max: Duration) -> Vec<(u64, Duration)> {
+    pub(crate) fn kill_process(&mut self, late_max: Duration) -> Vec<(u64, Duration)> {
         let (left_behind, earlier): (BTreeMap<_, _>, BTreeMap<_, _>) =
             std::mem::take(&mut self.submitted)
                 .into_iter()
@@ -302,7 +302,7 @@ impl DiskState {
     }
 
     /// Returns the writes to `path` that killed processes left in flight and that will land.
-    pub(super) fn late_writes(&self, path: &Path) -> Vec<u64> {
+    pub(crate) fn late_writes(&self, path: &Path) -> Vec<u64> {
         let Ok(entry) = self.names.find(path) else { return Vec::new() };
         let is_late = |submitted: &Submitted| {
             submitted.process != self.process
@@ -315,7 +315,7 @@ impl DiskState {
 
     /// Cuts the power. `loss` decides which unsynced changes survive, and no request stays in
     /// flight.
-    pub(super) fn lose_power(&mut self, loss: PowerLoss) {
+    pub(crate) fn lose_power(&mut self, loss: PowerLoss) {
         let loss = match (loss, self.random.u8(..8)) {
             (PowerLoss::Random, 0) => PowerLoss::LoseUnsynced,
             (PowerLoss::Random, 1) => PowerLoss::KeepUnsynced,
@@ -582,7 +582,7 @@ impl DiskState {
         Ok(())
     }
 
-    pub(super) fn space(&self) -> DiskSpace {
+    pub(crate) fn space(&self) -> DiskSpace {
         let used: u64 = self.files.values().map(FileContent::allocated_bytes).sum();
         DiskSpace {
             available_bytes: self.capacity_bytes.saturating_sub(used + self.foreign_bytes),

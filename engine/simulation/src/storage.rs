@@ -12,15 +12,15 @@ use std::time::Duration;
 
 use palisade_engine_format::id::{BootId, Position};
 
-use super::disk::SimulatedDisk;
-use super::disk_state::DiskState;
-use super::faults::{Fault, FaultKind};
-use super::file_content::PowerLoss;
-use super::request::{Answer, Completion, Request};
-use super::runtime::{Scheduler, SimulatedRuntime};
-use crate::arena::Arena;
-use crate::disk::{DiskError, DiskOperation, DiskSpace};
-use crate::runtime::LocalFuture;
+use crate::disk::SimulatedDisk;
+use crate::disk_state::DiskState;
+use crate::faults::{Fault, FaultKind};
+use crate::file_content::PowerLoss;
+use crate::request::{Answer, Completion, Request};
+use crate::runtime::{Scheduler, SimulatedRuntime};
+use palisade_engine_io::arena::Arena;
+use palisade_engine_io::disk::{DiskError, DiskOperation, DiskSpace};
+use palisade_engine_io::runtime::LocalFuture;
 
 /// How long after the death of its process a write may still land.
 const LATE_LANDING_MAX: Duration = Duration::from_millis(100);
@@ -59,7 +59,7 @@ impl SimulatedStorage {
     }
 
     /// Takes a crash-consistent snapshot, like that of a virtual machine's disk.
-    pub(super) fn snapshot(&self) -> SimulatedStorage {
+    pub(crate) fn snapshot(&self) -> SimulatedStorage {
         let state = RefCell::new(self.shared.state.borrow_mut().snapshot());
         SimulatedStorage {
             shared: Rc::new(Shared {
@@ -97,7 +97,7 @@ impl SimulatedStorage {
 
     /// Completes the writes to `path` that killed processes left in flight, as waiting for them
     /// would. Until then a read may see only some of their sectors.
-    pub(super) fn land_late_writes(&self, path: &Path) {
+    pub(crate) fn land_late_writes(&self, path: &Path) {
         let late = self.shared.state.borrow().late_writes(path);
         for number in late {
             // The process that submitted the write is gone, so its answer has no receiver.
@@ -106,7 +106,7 @@ impl SimulatedStorage {
         }
     }
 
-    pub(super) fn boot(&self) -> BootId {
+    pub(crate) fn boot(&self) -> BootId {
         self.shared.state.borrow().boot
     }
 
@@ -293,7 +293,7 @@ impl SimulatedStorage {
     }
 
     /// Performs one operation for a process. Dropping the future does not cancel the operation.
-    pub(super) async fn perform(
+    pub(crate) async fn perform(
         &self,
         process: u64,
         request: Request,

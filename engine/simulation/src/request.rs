@@ -7,21 +7,23 @@ use std::task::{Context, Poll, Waker};
 
 use palisade_engine_format::id::Position;
 
-use super::directories::Inode;
-use crate::arena::{Extent, SharedExtent};
-use crate::disk::{DirectoryEntry, DiskError, DiskOperation, DiskSpace, OpenMode, WriteMode};
+use crate::directories::Inode;
+use palisade_engine_io::arena::{Extent, SharedExtent};
+use palisade_engine_io::disk::{
+    DirectoryEntry, DiskError, DiskOperation, DiskSpace, OpenMode, WriteMode,
+};
 
 /// A process's handle to an open file. A drop can happen anywhere, so it only queues the handle for
 /// later cleanup.
 #[derive(Debug)]
-pub(super) struct OpenFile {
-    pub(super) handle: u64,
-    pub(super) inode: Inode,
-    pub(super) path: PathBuf,
-    pub(super) is_writable: bool,
-    pub(super) has_one_name: bool,
-    pub(super) is_prewritten: Cell<bool>,
-    pub(super) closed: Rc<RefCell<Vec<u64>>>,
+pub(crate) struct OpenFile {
+    pub(crate) handle: u64,
+    pub(crate) inode: Inode,
+    pub(crate) path: PathBuf,
+    pub(crate) is_writable: bool,
+    pub(crate) has_one_name: bool,
+    pub(crate) is_prewritten: Cell<bool>,
+    pub(crate) closed: Rc<RefCell<Vec<u64>>>,
 }
 
 impl Drop for OpenFile {
@@ -32,7 +34,7 @@ impl Drop for OpenFile {
 
 /// A disk operation. It owns its buffers until it completes.
 #[derive(Debug)]
-pub(super) enum Request {
+pub(crate) enum Request {
     Open { path: PathBuf, mode: OpenMode },
     Read { file: Rc<OpenFile>, buffer: Extent, position: Position },
     Write { file: Rc<OpenFile>, bytes: SharedExtent, position: Position, mode: WriteMode },
@@ -53,7 +55,7 @@ pub(super) enum Request {
 }
 
 impl Request {
-    pub(super) fn operation(&self) -> DiskOperation {
+    pub(crate) fn operation(&self) -> DiskOperation {
         match self {
             Request::Open { .. } => DiskOperation::Open,
             Request::Read { .. } | Request::ReadFile { .. } => DiskOperation::Read,
@@ -73,7 +75,7 @@ impl Request {
         }
     }
 
-    pub(super) fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         match self {
             Request::Read { file, .. }
             | Request::Write { file, .. }
@@ -97,7 +99,7 @@ impl Request {
         }
     }
 
-    pub(super) fn position(&self) -> Option<Position> {
+    pub(crate) fn position(&self) -> Option<Position> {
         match self {
             Request::Read { position, .. } | Request::Write { position, .. } => Some(*position),
             _ => None,
@@ -105,7 +107,7 @@ impl Request {
     }
 
     /// The inode and bytes a write covers.
-    pub(super) fn written_range(&self) -> Option<(Inode, std::ops::Range<u64>)> {
+    pub(crate) fn written_range(&self) -> Option<(Inode, std::ops::Range<u64>)> {
         match self {
             Request::Write { file, bytes, position, .. } => {
                 Some((file.inode, position.0..position.0 + bytes.as_slice().len() as u64))
@@ -117,7 +119,7 @@ impl Request {
 
 /// The result of a successful request.
 #[derive(Debug)]
-pub(super) enum Answer {
+pub(crate) enum Answer {
     Done,
     Opened(OpenFile),
     Read(Extent),
@@ -129,20 +131,20 @@ pub(super) enum Answer {
 
 /// The cell that receives a result. The waiting future may already have been dropped.
 #[derive(Debug, Default)]
-pub(super) struct Completion {
+pub(crate) struct Completion {
     answer: RefCell<Option<Result<Answer, DiskError>>>,
     waker: RefCell<Option<Waker>>,
 }
 
 impl Completion {
-    pub(super) fn fill(&self, answer: Result<Answer, DiskError>) {
+    pub(crate) fn fill(&self, answer: Result<Answer, DiskError>) {
         *self.answer.borrow_mut() = Some(answer);
         if let Some(waker) = self.waker.take() {
             waker.wake();
         }
     }
 
-    pub(super) fn poll(&self, context: &mut Context<'_>) -> Poll<Result<Answer, DiskError>> {
+    pub(crate) fn poll(&self, context: &mut Context<'_>) -> Poll<Result<Answer, DiskError>> {
         match self.answer.take() {
             Some(answer) => Poll::Ready(answer),
             None => {
