@@ -23,7 +23,7 @@ use palisade_engine::io::transport::{Connection, Listener, Transport};
 use palisade_engine::io::{ByteStream, Environment, ShardMain};
 use palisade_engine::{AppendOptions, Engine, Offset, Partition, Read, RecordBatch, ShardIndex};
 use palisade_sidecar::admin::{AdminAnswer, AdminClient, CreateStreamRequest};
-use palisade_sidecar::{NodeAgent, NodeConfig, NodeOptions, Routes, Timings, Voter, VoterConfig};
+use palisade_sidecar::{NodeAgent, NodeConfig, Routes, Voter, VoterConfig};
 use tokio::sync::oneshot;
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
@@ -47,16 +47,9 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Error> {
     let peers = peers.map(|peer| peer.map(|(name, address)| (name.to_owned(), address.to_owned())));
     let peers: Vec<(String, String)> = peers.collect::<Result<_, _>>()?;
     let (_, own) = peers.iter().find(|(peer, _)| peer == name).ok_or("NAME is not a voter")?;
-    let voter = Voter::start(VoterConfig {
-        name: name.clone(),
-        data_directory: Path::new(directory).join("voter"),
-        listen: own.parse()?,
-        admin_listen: "127.0.0.1:0".parse()?,
-        peers: peers.clone(),
-        failure_domain: String::new(),
-        timings: Timings::default(),
-    })
-    .await?;
+    let config =
+        VoterConfig::new(name, Path::new(directory).join("voter"), own.parse()?, peers.clone());
+    let voter = Voter::start(config).await?;
 
     let voters = peers.iter().map(|(_, address)| address.clone()).collect();
     let config = NodeConfig::new(name, Path::new(directory).join("node"), voters);
@@ -65,11 +58,10 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Error> {
 }
 
 /// Runs the node and the protocol. `docs/TESTKIT.md` tests this function.
-pub(crate) async fn run_broker(config: NodeConfig, address: SocketAddr) -> Result<(), Error> {
-    let mut options = NodeOptions::default();
-    options.labels = Some([(ADDRESS_LABEL.to_owned(), address.to_string())].into());
-    options.refuses_clients = true;
-    let node = NodeAgent::start_with(config, options).await?;
+pub(crate) async fn run_broker(mut config: NodeConfig, address: SocketAddr) -> Result<(), Error> {
+    config.labels = Some([(ADDRESS_LABEL.to_owned(), address.to_string())].into());
+    config.refuses_clients = true;
+    let node = NodeAgent::start(config).await?;
     node.ready(TIMEOUT).await?;
 
     let engine = node.engine().ok_or("no engine")?;

@@ -11,35 +11,25 @@
 //!
 //! use palisade_sidecar::admin::{AdminAnswer, AdminClient, CreateStreamRequest};
 //! use palisade_sidecar::client::{AppendOptions, DataClient, DataClientConfig, RecordBatch};
-//! use palisade_sidecar::{NodeAgent, NodeConfig, Timings, Voter, VoterConfig};
+//! use palisade_sidecar::{NodeAgent, NodeConfig, Voter, VoterConfig};
 //!
 //! #[tokio::main]
 //! async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //!     let directory = tempfile::tempdir_in(".")?;
 //!     let timeout = Duration::from_secs(30);
 //!
-//!     // A voter's addresses must be known before it starts, so find two free ports.
-//!     let free = (TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?);
-//!     let listen = free.0.local_addr()?;
-//!     let admin_listen = free.1.local_addr()?;
-//!     drop(free);
-//!     let voter = Voter::start(VoterConfig {
-//!         name: "v1".to_owned(),
-//!         data_directory: directory.path().join("v1"),
-//!         listen,
-//!         admin_listen,
-//!         peers: vec![("v1".to_owned(), listen.to_string())],
-//!         failure_domain: String::new(),
-//!         timings: Timings::default(),
-//!     })
-//!     .await?;
+//!     // A voter's address must be known before it starts, so find a free port.
+//!     let listen = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+//!     let peers = vec![("v1".to_owned(), listen.to_string())];
+//!     let config = VoterConfig::new("v1", directory.path().join("v1"), listen, peers);
+//!     let voter = Voter::start(config).await?;
 //!
 //!     // The node registers with the voter, and is ready once it holds a lease.
 //!     let config = NodeConfig::new("n1", directory.path().join("n1"), vec![listen.to_string()]);
 //!     let node = NodeAgent::start(config).await?;
 //!     node.ready(timeout).await?;
 //!
-//!     let admin = AdminClient::new(vec![format!("http://{admin_listen}")]);
+//!     let admin = AdminClient::new(vec![format!("http://{}", voter.admin_address())]);
 //!     let stream = CreateStreamRequest { name: "orders".to_owned(), ..Default::default() };
 //!     let answer = admin.create_stream(&stream, timeout).await?;
 //!     assert!(matches!(answer, AdminAnswer::Admitted { .. }), "{answer:?}");
@@ -74,7 +64,7 @@
 //! | send single records, batched and pipelined | [`client::BatchingProducer`] |
 //! | consume a queue, or store how far a log was read | [`client::QueueClient`], [`client::GroupClient`] |
 //! | append and store positions atomically | [`client::TransactionClient`] |
-//! | serve your own protocol on a node | [`NodeAgent::engine`], [`NodeAgent::routes`], [`NodeOptions`] |
+//! | serve your own protocol on a node | [`NodeAgent::engine`], [`NodeAgent::routes`], [`NodeConfig::labels`] |
 //! | manage streams, nodes and voters, or read the cluster's status | [`admin::AdminClient`] |
 //! | use TLS, tokens and rights | [`security`] |
 //! | recover from the permanent loss of most voters | [`recovery`] |
@@ -106,15 +96,15 @@ mod voter;
 #[doc(inline)]
 pub use agent::{
     IdentityError, KAFKA_COORDINATOR_PARTITIONS, KafkaCoordinators, LabelError, LeaseAccount,
-    NodeAgent, NodeConfig, NodeError, NodeOptions, NodeTransactions, Routes, RoutingTable,
-    SimulatedNode, StopReport, StreamRoute, kafka_coordinator_partition,
+    NodeAgent, NodeConfig, NodeError, NodeTransactions, Routes, RoutingTable, SimulatedNode,
+    StopReport, StreamRoute, kafka_coordinator_partition,
 };
 #[doc(inline)]
 pub use palisade_sidecar_metadata::timings::Timings;
 #[doc(inline)]
 pub use palisade_sidecar_metadata::wire::routes::{NodeRoute, PartitionRoute};
 #[doc(inline)]
-pub use palisade_sidecar_voter::member::{StartError, VoterConfig, VoterOptions};
+pub use palisade_sidecar_voter::member::{StartError, VoterConfig};
 #[doc(inline)]
 pub use voter::Voter;
 

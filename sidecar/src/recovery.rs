@@ -9,7 +9,7 @@
 
 #[doc(inline)]
 pub use palisade_sidecar_voter::recovery::{
-    Plan, RecoveryError, RestoreTarget, Survivor, apply, apply_with, plan, probe, rank, restore,
+    Plan, RecoveryError, RestoreTarget, Survivor, apply, plan, probe, rank, restore,
 };
 
 // The hidden items expose the metadata's internal types, for the command line.

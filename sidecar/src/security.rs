@@ -1,7 +1,7 @@
 //! TLS and access control. TLS needs the Cargo feature `tls`.
 //!
-//! A member gets its [`Security`] through [`NodeOptions`](crate::NodeOptions) or
-//! [`VoterOptions`](crate::VoterOptions), and a client gets [`Credentials`]. Users are created with
+//! A member gets its [`Security`] through [`NodeConfig`](crate::NodeConfig) or
+//! [`VoterConfig`](crate::VoterConfig), and a client gets [`Credentials`]. Users are created with
 //! [`AdminClient::change_user`](crate::admin::AdminClient::change_user). A broker that serves its
 //! own protocol checks its clients with [`NodeAgent::access`](crate::NodeAgent::access).
 //!

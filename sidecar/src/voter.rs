@@ -5,7 +5,7 @@ use futures_util::future::BoxFuture;
 use palisade_engine::io::{UnflushedSyncs, raise_open_files};
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::host::net::Listener;
-use palisade_sidecar_voter::member::{MetadataRole, StartError, VoterConfig, VoterOptions};
+use palisade_sidecar_voter::member::{MetadataRole, StartError, VoterConfig};
 use palisade_sidecar_voter::session::SessionServer;
 
 use crate::admin::{AdminServer, VoterAdmin};
@@ -39,29 +39,19 @@ impl Voter {
     /// use std::time::Duration;
     ///
     /// use palisade_sidecar::admin::AdminClient;
-    /// use palisade_sidecar::{Timings, Voter, VoterConfig};
+    /// use palisade_sidecar::{Voter, VoterConfig};
     ///
     /// # #[tokio::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// let directory = tempfile::tempdir_in(".")?;
-    /// let free = (TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?);
-    /// let listen = free.0.local_addr()?;
-    /// let admin_listen = free.1.local_addr()?;
-    /// drop(free);
-    ///
-    /// let voter = Voter::start(VoterConfig {
-    ///     name: "v1".to_owned(),
-    ///     data_directory: directory.path().join("v1"),
-    ///     listen,
-    ///     admin_listen,
-    ///     peers: vec![("v1".to_owned(), listen.to_string())],
-    ///     failure_domain: String::new(),
-    ///     timings: Timings::default(),
-    /// })
-    /// .await?;
+    /// // A voter's address must be known before it starts, so find a free port.
+    /// let listen = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+    /// let peers = vec![("v1".to_owned(), listen.to_string())];
+    /// let config = VoterConfig::new("v1", directory.path().join("v1"), listen, peers);
+    /// let voter = Voter::start(config).await?;
     ///
     /// // Wait until the group has elected a leader.
-    /// let admin = AdminClient::new(vec![format!("http://{admin_listen}")]);
+    /// let admin = AdminClient::new(vec![format!("http://{}", voter.admin_address())]);
     /// tokio::time::timeout(Duration::from_secs(30), async {
     ///     while !admin.status(Duration::from_secs(5)).await.is_ok_and(|it| it.majority.held) {
     ///         tokio::time::sleep(Duration::from_millis(20)).await;
@@ -74,34 +64,18 @@ impl Voter {
     /// # }
     /// ```
     pub async fn start(config: VoterConfig) -> Result<Voter, StartError> {
-        Voter::start_with(config, VoterOptions::default()).await
-    }
-
-    /// Like [`start`](Voter::start), for a voter whose advertised addresses differ from those that
-    /// it binds.
-    ///
-    /// # Errors
-    ///
-    /// As for [`start`](Voter::start).
-    pub async fn start_with(
-        config: VoterConfig,
-        options: VoterOptions,
-    ) -> Result<Voter, StartError> {
-        Voter::start_boxed(config, options).await
+        Voter::start_boxed(config).await
     }
 
     /// An `async fn` is compiled in every crate that polls it. Boxing the future here keeps
     /// openraft and axum from being compiled again in each crate that starts a voter.
     #[inline(never)]
-    fn start_boxed(
-        config: VoterConfig,
-        options: VoterOptions,
-    ) -> BoxFuture<'static, Result<Voter, StartError>> {
-        Box::pin(Voter::start_parts(config, options))
+    fn start_boxed(config: VoterConfig) -> BoxFuture<'static, Result<Voter, StartError>> {
+        Box::pin(Voter::start_parts(config))
     }
 
-    async fn start_parts(config: VoterConfig, options: VoterOptions) -> Result<Voter, StartError> {
-        check_disk(&config, &options)?;
+    async fn start_parts(config: VoterConfig) -> Result<Voter, StartError> {
+        check_disk(&config)?;
         // Each node has at least two connections to the leader, and most systems allow 1,024.
         raise_open_files();
         let address = config.admin_listen;
@@ -110,7 +84,7 @@ impl Voter {
         let listener = bound.map_err(listen)?;
         // Nodes forward changes to this address, so it must have the real port instead of 0.
         let config = VoterConfig { admin_listen: listener.address().map_err(listen)?, ..config };
-        let role = MetadataRole::start_as_version(config, options, env!("PALISADE_BUILD")).await?;
+        let role = MetadataRole::start_as_version(config, env!("PALISADE_BUILD")).await?;
         let sessions = SessionServer::start(role.clone());
         let started = {
             // Run the admin API on the side runtime, so that its requests never delay leases.
@@ -172,9 +146,9 @@ impl Voter {
 }
 
 /// Refuses a disk whose syncs do not flush, or warns of it if the caller has accepted that.
-fn check_disk(config: &VoterConfig, options: &VoterOptions) -> Result<(), StartError> {
+fn check_disk(config: &VoterConfig) -> Result<(), StartError> {
     match UnflushedSyncs::check(&config.data_directory, |path| host::files().findings(path)) {
-        Err(unflushed) if options.allows_unflushed_syncs => {
+        Err(unflushed) if config.allows_unflushed_syncs => {
             tracing::warn!(code = unflushed.finding.code(), "{unflushed}");
             Ok(())
         }

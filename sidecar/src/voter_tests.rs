@@ -44,14 +44,11 @@ async fn until(what: &str, condition: impl Fn() -> bool) {
 fn single_voter_config(directory: &tempfile::TempDir) -> VoterConfig {
     let free = || std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let listen = free();
+    let peers = vec![("v1".into(), listen.to_string())];
     VoterConfig {
-        name: "v1".into(),
-        data_directory: directory.path().join("v1"),
-        listen,
         admin_listen: free(),
-        peers: vec![("v1".into(), listen.to_string())],
-        failure_domain: String::new(),
         timings: Timings { lease: Duration::from_secs(2), ..Timings::fast() },
+        ..VoterConfig::new("v1", directory.path().join("v1"), listen, peers)
     }
 }
 
@@ -169,15 +166,8 @@ async fn start_three(
     }
     for (name, listener) in listeners {
         let listen = listener.local_addr().unwrap();
-        let config = VoterConfig {
-            name: name.to_owned(),
-            data_directory: directory.path().join(name),
-            listen,
-            admin_listen: listen,
-            peers: peers.clone(),
-            failure_domain: String::new(),
-            timings,
-        };
+        let config = VoterConfig::new(name, directory.path().join(name), listen, peers.clone());
+        let config = VoterConfig { admin_listen: listen, timings, ..config };
         roles.push(MetadataRole::start_on(config, listener).await.unwrap());
     }
     (roles, peers.into_iter().map(|(_, address)| address).collect())

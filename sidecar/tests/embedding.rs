@@ -6,7 +6,7 @@ use palisade_engine::error::ReadError;
 use palisade_engine::{AppendOptions, Offset, OwnershipEvent, OwnershipEvents, Read, RecordBatch};
 use palisade_sidecar::client::{ClientError, DataError};
 use palisade_sidecar::types::{Policy, Refusal};
-use palisade_sidecar::{LabelError, NodeAgent, NodeOptions, Routes, RoutingTable};
+use palisade_sidecar::{LabelError, NodeAgent, Routes, RoutingTable};
 use palisade_sidecar_metadata::state::Command;
 use tokio::time::timeout;
 
@@ -34,9 +34,9 @@ fn labels(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn routing_table_follows_labels_streams_and_a_change_of_voter() {
     let mut cluster = Cluster::formed(1).await;
-    let mut options = NodeOptions::default();
-    options.labels = Some(labels(&[("address", "b:1")]));
-    let labelled = NodeAgent::start_with(cluster.node_config(1), options).await.unwrap();
+    let mut config = cluster.node_config(1);
+    config.labels = Some(labels(&[("address", "b:1")]));
+    let labelled = NodeAgent::start(config).await.unwrap();
     labelled.ready(TIMEOUT).await.unwrap();
     cluster.create_replicated("s", 600, Policy::ServeSettled, (2, 2)).await;
     let node = cluster.nodes[0].clone();
@@ -140,11 +140,9 @@ async fn sole_replica_reports_its_epoch_and_serves_fenced_reads() {
 async fn node_that_refuses_clients_still_replicates() {
     let mut cluster = Cluster::formed(0).await;
     for position in 0..2 {
-        let mut options = NodeOptions::default();
-        options.refuses_clients = true;
-        cluster
-            .nodes
-            .push(NodeAgent::start_with(cluster.node_config(position), options).await.unwrap());
+        let mut config = cluster.node_config(position);
+        config.refuses_clients = true;
+        cluster.nodes.push(NodeAgent::start(config).await.unwrap());
         cluster.nodes[position].ready(TIMEOUT).await.unwrap();
     }
     let engine = cluster.nodes[0].engine().unwrap();

@@ -60,7 +60,7 @@ const UNPAGED_PARTITIONS_MAX: usize = 10_000;
 ///
 /// use palisade_sidecar::admin::{AdminAnswer, AdminClient, CreateStreamRequest};
 /// # use palisade_sidecar::{NodeAgent, NodeConfig};
-/// # use palisade_sidecar::{Timings, VoterConfig};
+/// # use palisade_sidecar::{VoterConfig};
 /// # use palisade_sidecar::Voter;
 ///
 /// # #[tokio::main]
@@ -70,16 +70,9 @@ const UNPAGED_PARTITIONS_MAX: usize = 10_000;
 /// # let listen = ports[0].local_addr()?;
 /// # let admin_address = ports[1].local_addr()?;
 /// # drop(ports);
-/// # let voter = Voter::start(VoterConfig {
-/// #     name: "v1".to_owned(),
-/// #     data_directory: directory.path().join("v1"),
-/// #     listen,
-/// #     admin_listen: admin_address,
-/// #     peers: vec![("v1".to_owned(), listen.to_string())],
-/// #     failure_domain: String::new(),
-/// #     timings: Timings::default(),
-/// # })
-/// # .await?;
+/// # let peers = vec![("v1".to_owned(), listen.to_string())];
+/// # let config = VoterConfig::new("v1", directory.path().join("v1"), listen, peers);
+/// # let voter = Voter::start(VoterConfig { admin_listen: admin_address, ..config }).await?;
 /// # let config = NodeConfig::new("n1", directory.path().join("n1"), vec![listen.to_string()]);
 /// # let node = NodeAgent::start(config).await?;
 /// # node.ready(Duration::from_secs(30)).await?;

@@ -5,15 +5,16 @@ use std::net::SocketAddr;
 use std::sync::OnceLock;
 
 use palisade_sidecar_metadata::host::net::reserve_port;
-use palisade_sidecar_metadata::security::Security;
 use tokio::net::TcpSocket;
 
-use super::config::NodeOptions;
+use super::config::NodeConfig;
 
 /// The data and admin addresses of one node. The data port is bound at most once.
 #[derive(Debug)]
 pub(crate) struct Addresses {
-    options: NodeOptions,
+    advertise_data: Option<String>,
+    advertise_admin: Option<String>,
+    other_ports: Vec<SocketAddr>,
     configured_data: SocketAddr,
     bound_data: OnceLock<SocketAddr>,
     /// Keeps other processes from binding the configured address before the data port opens.
@@ -22,13 +23,16 @@ pub(crate) struct Addresses {
 }
 
 impl Addresses {
-    pub(crate) fn new(
-        options: NodeOptions,
-        configured_data: SocketAddr,
-        bound_admin: SocketAddr,
-    ) -> Addresses {
-        let (bound_data, reserved_data) = Default::default();
-        Addresses { options, configured_data, bound_data, reserved_data, bound_admin }
+    pub(crate) fn new(config: &NodeConfig, bound_admin: SocketAddr) -> Addresses {
+        Addresses {
+            advertise_data: config.advertise.clone(),
+            advertise_admin: config.advertise_admin.clone(),
+            other_ports: config.other_ports.clone(),
+            configured_data: config.listen,
+            bound_data: OnceLock::new(),
+            reserved_data: OnceLock::new(),
+            bound_admin,
+        }
     }
 
     /// Binds the configured data address without listening, so that connections are refused at once
@@ -54,23 +58,10 @@ impl Addresses {
         self.bound_data.get().copied()
     }
 
-    /// Returns whether the data port serves appends and reads.
-    pub(crate) fn serves_clients(&self) -> bool {
-        !self.options.refuses_clients
-    }
-
-    pub(crate) fn security(&self) -> &Security {
-        &self.options.security
-    }
-
-    pub(crate) fn options(&self) -> &NodeOptions {
-        &self.options
-    }
-
     /// Returns every address at which the process listens.
     pub(crate) fn listening(&self) -> impl Iterator<Item = SocketAddr> {
         let own = [self.bound_data().unwrap_or(self.configured_data), self.bound_admin];
-        own.into_iter().chain(self.options.other_ports.iter().copied())
+        own.into_iter().chain(self.other_ports.iter().copied())
     }
 
     pub(crate) fn bound_admin(&self) -> SocketAddr {
@@ -81,7 +72,7 @@ impl Addresses {
     /// in for the bound one.
     pub(crate) fn advertised_data(&self) -> String {
         let bound = self.bound_data().unwrap_or(self.configured_data);
-        advertised(self.options.advertise.as_deref(), bound)
+        advertised(self.advertise_data.as_deref(), bound)
     }
 
     /// Returns the advertised data address once the port is open.
@@ -90,7 +81,7 @@ impl Addresses {
     }
 
     pub(crate) fn advertised_admin(&self) -> String {
-        advertised(self.options.advertise_admin.as_deref(), self.bound_admin)
+        advertised(self.advertise_admin.as_deref(), self.bound_admin)
     }
 }
 
@@ -113,8 +104,9 @@ mod tests {
 
     #[test]
     fn advertised_port_zero_becomes_the_bound_port() {
-        let options = NodeOptions { advertise: Some("n1:0".to_owned()), ..NodeOptions::default() };
-        let addresses = Addresses::new(options, loopback(0), loopback(7411));
+        let mut config = NodeConfig::new("n1", "n1".into(), Vec::new());
+        config.advertise = Some("n1:0".to_owned());
+        let addresses = Addresses::new(&config, loopback(7411));
         assert_eq!(addresses.advertised_data_if_open(), None);
 
         addresses.set_bound_data(loopback(7410));

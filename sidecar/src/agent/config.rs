@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use palisade_engine::error::OpenError;
@@ -47,45 +47,10 @@ pub struct NodeConfig {
     pub settings: PartitionSettings,
     /// The timeouts, which should match those of the voters.
     pub timings: Timings,
-}
-
-impl NodeConfig {
-    /// Returns the default configuration, which listens on free loopback ports.
-    #[must_use]
-    pub fn new(name: &str, data_directory: PathBuf, sidecars: Vec<String>) -> NodeConfig {
-        let loopback = SocketAddr::from(([127, 0, 0, 1], 0));
-        let shards = EngineConfig::stored_shards(&data_directory).unwrap_or(1);
-        NodeConfig {
-            name: name.to_owned(),
-            data_directory,
-            listen: loopback,
-            admin_listen: loopback,
-            sidecars,
-            rack: String::new(),
-            shards,
-            pin_shards: true,
-            io: IoChoice::Auto,
-            arena_bytes: 64 << 20,
-            scrub_bytes_per_second: 8 << 20,
-            settings: PartitionSettings::default(),
-            timings: Timings::default(),
-        }
-    }
-}
-
-/// Further settings of a node, for [`NodeAgent::start_with`](super::NodeAgent::start_with).
-///
-/// ```
-/// let mut options = palisade_sidecar::NodeOptions::default();
-/// options.advertise = Some("n1.example.org:7410".to_owned());
-/// ```
-#[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct NodeOptions {
     /// The `host:port` at which clients and other nodes reach the data port, if that is not
-    /// [`NodeConfig::listen`]. Port 0 stands for the port that the node has bound.
+    /// `listen`. Port 0 stands for the port that the node has bound.
     pub advertise: Option<String>,
-    /// The same for the admin API and [`NodeConfig::admin_listen`].
+    /// The same for the admin API and `admin_listen`.
     pub advertise_admin: Option<String>,
     /// The node's labels in every [`RoutingTable`](super::RoutingTable), such as the address of
     /// your own protocol. They replace the stored ones shortly after the node is ready. `None`
@@ -112,14 +77,47 @@ pub struct NodeOptions {
     pub rules: palisade_engine_format::rules::Rules,
 }
 
-impl NodeOptions {
+impl NodeConfig {
+    /// Returns the default configuration, which listens on free loopback ports.
+    #[must_use]
+    pub fn new(name: &str, data_directory: PathBuf, sidecars: Vec<String>) -> NodeConfig {
+        let loopback = SocketAddr::from(([127, 0, 0, 1], 0));
+        let shards = EngineConfig::stored_shards(&data_directory).unwrap_or(1);
+        NodeConfig {
+            name: name.to_owned(),
+            data_directory,
+            listen: loopback,
+            admin_listen: loopback,
+            sidecars,
+            rack: String::new(),
+            shards,
+            pin_shards: true,
+            io: IoChoice::Auto,
+            arena_bytes: 64 << 20,
+            scrub_bytes_per_second: 8 << 20,
+            settings: PartitionSettings::default(),
+            timings: Timings::default(),
+            advertise: None,
+            advertise_admin: None,
+            labels: None,
+            refuses_clients: false,
+            security: Security::default(),
+            other_ports: Vec::new(),
+            polling_gap: None,
+            host: None,
+            allows_unflushed_syncs: false,
+            #[cfg(feature = "simulation")]
+            rules: palisade_engine_format::rules::Rules::default(),
+        }
+    }
+
     /// Refuses a disk whose syncs do not flush, unless that is allowed. The engine checks this too,
     /// but opens only after the node has joined the cluster.
-    pub(super) fn check_disk(&self, directory: &Path) -> Result<(), NodeError> {
+    pub(super) fn check_disk(&self) -> Result<(), NodeError> {
         if self.allows_unflushed_syncs {
             return Ok(());
         }
-        UnflushedSyncs::check(directory, |path| host::files().findings(path))
+        UnflushedSyncs::check(&self.data_directory, |path| host::files().findings(path))
             .map_err(NodeError::UnflushedSyncs)
     }
 }
@@ -138,7 +136,7 @@ pub enum NodeError {
     #[error("{0}")]
     Identity(Arc<IdentityError>),
     /// The disk's syncs are known not to flush. Nothing was written.
-    #[error("{0}; or accept that risk with `NodeOptions::allows_unflushed_syncs`")]
+    #[error("{0}; or accept that risk with `NodeConfig::allows_unflushed_syncs`")]
     UnflushedSyncs(UnflushedSyncs),
     /// The engine did not open.
     #[error("{0}")]

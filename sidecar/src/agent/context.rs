@@ -37,8 +37,8 @@ pub(crate) struct NodeContext {
 impl NodeContext {
     pub(crate) fn new(config: NodeConfig, directory: DataDirectory, addresses: Addresses) -> Self {
         NodeContext {
+            connector: Connector::new(config.security.credentials()),
             config,
-            connector: Connector::new(addresses.security().credentials()),
             directory,
             addresses,
             lifecycle: Lifecycle::default(),
@@ -58,7 +58,7 @@ impl NodeContext {
     }
 
     pub(crate) fn security(&self) -> &Security {
-        self.addresses.security()
+        &self.config.security
     }
 
     pub(crate) fn directory(&self) -> &DataDirectory {
@@ -121,14 +121,13 @@ impl NodeContext {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::agent::config::NodeOptions;
 
     #[test]
     fn lease_timings_of_the_voters_override_the_configured_ones() {
         let path = tempfile::tempdir().unwrap();
         let config = NodeConfig::new("n1", path.path().to_owned(), Vec::new());
         let directory = DataDirectory::open(path.path(), "n1").unwrap();
-        let addresses = Addresses::new(NodeOptions::default(), config.listen, config.admin_listen);
+        let addresses = Addresses::new(&config, config.admin_listen);
         let own = config.timings;
         let context = NodeContext::new(config, directory, addresses);
         assert_eq!(context.timings().lease, own.lease);

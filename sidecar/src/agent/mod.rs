@@ -30,7 +30,7 @@ mod sync;
 mod users;
 mod wiring;
 
-pub use config::{NodeConfig, NodeError, NodeOptions};
+pub use config::{NodeConfig, NodeError};
 pub use consumers::kafka_members::{
     KAFKA_COORDINATOR_PARTITIONS, KafkaCoordinators, kafka_coordinator_partition,
 };

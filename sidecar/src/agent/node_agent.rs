@@ -26,7 +26,7 @@ use super::admin::status::node_status;
 use super::assignments::apply_loop;
 use super::assignments::reopener;
 use super::assignments::restoring::RestoringStreams;
-use super::config::{NodeConfig, NodeError, NodeOptions};
+use super::config::{NodeConfig, NodeError};
 use super::context::NodeContext;
 use super::crash_marker;
 use super::data::owner_lookup;
@@ -83,24 +83,16 @@ impl NodeAgent {
     ///
     /// ```
     /// # use std::time::Duration;
-    /// # use palisade_sidecar::{Timings, VoterConfig};
-    /// # use palisade_sidecar::Voter;
+    /// # use palisade_sidecar::{Voter, VoterConfig};
     /// use palisade_sidecar::{NodeAgent, NodeConfig};
     ///
     /// # #[tokio::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// let directory = tempfile::tempdir()?;
     /// # let voter_address = std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?;
-    /// # let voter = Voter::start(VoterConfig {
-    /// #     name: "v1".to_owned(),
-    /// #     data_directory: directory.path().join("v1"),
-    /// #     listen: voter_address,
-    /// #     admin_listen: "127.0.0.1:0".parse()?,
-    /// #     peers: vec![("v1".to_owned(), voter_address.to_string())],
-    /// #     failure_domain: String::new(),
-    /// #     timings: Timings::default(),
-    /// # })
-    /// # .await?;
+    /// # let peers = vec![("v1".to_owned(), voter_address.to_string())];
+    /// # let config = VoterConfig::new("v1", directory.path().join("v1"), voter_address, peers);
+    /// # let voter = Voter::start(config).await?;
     /// let voters = vec![voter_address.to_string()];
     /// let config = NodeConfig::new("n1", directory.path().join("n1"), voters);
     /// let node = NodeAgent::start(config).await?;
@@ -116,22 +108,10 @@ impl NodeAgent {
     ///
     /// # Errors
     ///
-    /// [`NodeError`]: the directory is in use or belongs to another node or cluster, or the engine
-    /// cannot be opened. Nothing is left running.
+    /// [`NodeError`]: the settings fail the [`check`](Self::check), the directory is in use or
+    /// belongs to another node or cluster, or the engine cannot be opened. Nothing is left running.
     pub async fn start(config: NodeConfig) -> Result<NodeAgent, NodeError> {
-        NodeAgent::start_with(config, NodeOptions::default()).await
-    }
-
-    /// Starts a node like [`start`](Self::start), with further settings.
-    ///
-    /// # Errors
-    ///
-    /// As [`start`](Self::start). [`NodeError::Config`]: see [`check`](Self::check).
-    pub async fn start_with(
-        config: NodeConfig,
-        options: NodeOptions,
-    ) -> Result<NodeAgent, NodeError> {
-        NodeAgent::start_boxed(config, options).await
+        NodeAgent::start_boxed(config).await
     }
 
     /// Checks the settings as a start does, and changes nothing.
@@ -140,47 +120,41 @@ impl NodeAgent {
     ///
     /// [`NodeError::Config`]: a name or an advertised address is invalid, the certificate is for
     /// another name, no voter is named, or a port would be open to other machines.
-    pub fn check(config: &NodeConfig, options: &NodeOptions) -> Result<(), NodeError> {
+    pub fn check(config: &NodeConfig) -> Result<(), NodeError> {
         let invalid = |what: String| NodeError::Config { what };
         let check_name = |flag: &str, name: &str| {
             check_node_name(name).map_err(|why| invalid(format!("{flag}: {why}")))
         };
         check_name("--name", &config.name)?;
-        let host = options.host.as_deref().unwrap_or_default();
+        let host = config.host.as_deref().unwrap_or_default();
         for (flag, name) in [("--rack", config.rack.as_str()), ("--host", host)] {
             if !name.is_empty() {
                 check_name(flag, name)?;
             }
         }
-        for address in [&options.advertise, &options.advertise_admin].into_iter().flatten() {
+        for address in [&config.advertise, &config.advertise_admin].into_iter().flatten() {
             check_address(address).map_err(|refusal| invalid(refusal.to_string()))?;
         }
-        options.security.check_own_name(&config.name).map_err(invalid)?;
+        config.security.check_own_name(&config.name).map_err(invalid)?;
         if config.sidecars.is_empty() {
             return Err(invalid("no voter is configured; name at least one".to_owned()));
         }
-        for port in [config.listen, config.admin_listen].iter().chain(&options.other_ports) {
-            options.security.check_port(*port).map_err(|error| invalid(error.to_string()))?;
+        for port in [config.listen, config.admin_listen].iter().chain(&config.other_ports) {
+            config.security.check_port(*port).map_err(|error| invalid(error.to_string()))?;
         }
         Ok(())
     }
 
     /// Boxes the future, so that it is compiled here and not in every crate that polls it.
     #[inline(never)]
-    fn start_boxed(
-        config: NodeConfig,
-        options: NodeOptions,
-    ) -> BoxFuture<'static, Result<NodeAgent, NodeError>> {
-        Box::pin(NodeAgent::start_threads(config, options))
+    fn start_boxed(config: NodeConfig) -> BoxFuture<'static, Result<NodeAgent, NodeError>> {
+        Box::pin(NodeAgent::start_threads(config))
     }
 
-    async fn start_threads(
-        config: NodeConfig,
-        options: NodeOptions,
-    ) -> Result<NodeAgent, NodeError> {
-        NodeAgent::check(&config, &options)?;
-        options.check_disk(&config.data_directory)?;
-        let own_labels = own_labels(&config, &options)?;
+    async fn start_threads(config: NodeConfig) -> Result<NodeAgent, NodeError> {
+        NodeAgent::check(&config)?;
+        config.check_disk()?;
+        let own_labels = own_labels(&config)?;
         let directory = config.data_directory.clone();
         let name = config.name.clone();
         let locking = spawn_blocking(move || {
@@ -191,7 +165,7 @@ impl NodeAgent {
         let Ok(directory) = locking.await else { return Err(NodeError::Stopped) };
         let (directory, users, restoring) = directory?;
         let (admin_address, admin) = bind_admin(config.admin_listen)?;
-        let addresses = Addresses::new(options, config.listen, admin_address);
+        let addresses = Addresses::new(&config, admin_address);
         let (lookups, lookup_queue) = OwnerLookups::new();
         let node = Arc::new(Components::new(
             NodeContext::new(config, directory, addresses),
@@ -492,11 +466,8 @@ fn cannot_listen(address: SocketAddr, error: &std::io::Error) -> NodeError {
 }
 
 /// Returns the change that stores the node's configured labels.
-fn own_labels(
-    config: &NodeConfig,
-    options: &NodeOptions,
-) -> Result<Option<LabelChange>, NodeError> {
-    let Some(labels) = options.labels.clone() else { return Ok(None) };
+fn own_labels(config: &NodeConfig) -> Result<Option<LabelChange>, NodeError> {
+    let Some(labels) = config.labels.clone() else { return Ok(None) };
     let changes = labels.into_iter().map(|(key, value)| (key, Some(value))).collect();
     let change =
         LabelChange { target: LabelTarget::Node(config.name.clone()), replaces_all: true, changes };

@@ -22,7 +22,6 @@ pub(crate) struct EngineStarter {
     /// The cluster's time, which the engine uses as its wall clock.
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) data_service: DataService,
-    pub(crate) polling_gap: Option<std::time::Duration>,
 }
 
 impl EngineStarter {
@@ -52,7 +51,7 @@ impl EngineStarter {
             .shards(config.shards)
             .pin_shards(config.pin_shards)
             .io(config.io)
-            .allow_unflushed_syncs(context.addresses().options().allows_unflushed_syncs)
+            .allow_unflushed_syncs(config.allows_unflushed_syncs)
             .arena_bytes(config.arena_bytes)
             .limits(ShardLimits { scrub_bytes_per_second, ..ShardLimits::default() })
             .settings(config.settings)
@@ -68,7 +67,7 @@ impl EngineStarter {
         if let Some(tls) = context.security().tls() {
             engine.gate().secure_peers(tls.clone());
         }
-        if let Some(gap) = self.polling_gap {
+        if let Some(gap) = config.polling_gap {
             engine.set_polling(gap);
         }
         RetentionGate::enable(&engine.gate());
@@ -88,7 +87,7 @@ impl EngineStarter {
                 ..host.environment(config.arena_bytes)
             };
             let environments = (0..config.shards.max(1)).map(environment).collect();
-            let config = EngineConfig { rules: self.context.addresses().options().rules, ..config };
+            let config = EngineConfig { rules: self.context.config().rules, ..config };
             return Engine::open_on(environments, config).await.map_err(NodeError::Open);
         }
         palisade_engine::io::raise_open_files();
@@ -105,7 +104,6 @@ impl EngineStarter {
         let (started, listening) = oneshot::channel();
         for port in DataPort::for_each_shard(&self.data_service, engine, started) {
             let shard = port.shard();
-            // `spawn_main` also compiles the port for the simulated disk.
             let spawned = match engine.report().is_ring {
                 #[cfg(feature = "simulation")]
                 _ if host::simulated().is_some() => engine.spawn_main(shard, port),

@@ -127,7 +127,6 @@ impl Components {
             context: self.context.clone(),
             clock: self.health.clock(),
             data_service: self.data_service(),
-            polling_gap: self.context.addresses().options().polling_gap,
         }
     }
 

@@ -10,7 +10,7 @@ use palisade_engine::status::PartitionStatus;
 use palisade_engine_format::rules::Rules;
 use palisade_kafka::{Broker, BrokerConfig};
 use palisade_sidecar::client::{DataClient, DataClientConfig};
-use palisade_sidecar::{NodeAgent, NodeConfig, NodeOptions};
+use palisade_sidecar::{NodeAgent, NodeConfig};
 use palisade_testkit::{Cluster, Error, Member};
 use palisade_workload::target::ADMIN_DEADLINE;
 use tokio::sync::watch;
@@ -71,17 +71,16 @@ pub(crate) fn owned_replicas(node: Member, id: u128) -> Vec<Partition> {
     owned.iter().filter_map(|replica| engine.partition(&replica.id)).collect()
 }
 
-pub(crate) async fn run(config: NodeConfig, rules: Rules) -> Result<(), Error> {
+pub(crate) async fn run(mut config: NodeConfig, rules: Rules) -> Result<(), Error> {
     let mut kafka = BrokerConfig::default();
     (kafka.listen, kafka.creates_topics) = ((config.listen.ip(), kafka::PORT).into(), false);
     kafka.session_timeout = std::time::Duration::from_secs(fastrand::u64(6..=45));
     let name = config.name.clone();
     let mut stop = STOP.with(watch::Sender::subscribe);
-    let mut options = NodeOptions::default();
     let shares_host = SHARES_HOST.with(bool::clone) && ["n1", "n4"].contains(&name.as_str());
-    options.host = shares_host.then(|| "h1".to_owned());
-    options.rules = rules;
-    let node = Rc::new(NodeAgent::start_with(config, options).await?);
+    config.host = shares_host.then(|| "h1".to_owned());
+    config.rules = rules;
+    let node = Rc::new(NodeAgent::start(config).await?);
     RUNNING.with_borrow_mut(|nodes| nodes.insert(name.clone(), Rc::downgrade(&node)));
     let serving = async {
         let _broker = Broker::start(&node, kafka).await?;

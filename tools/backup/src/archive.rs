@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -148,15 +147,11 @@ impl Archive {
         })
     }
 
-    /// Keeps the newest `keep` complete backups of each choice of streams, and the newest copy of
-    /// every stream. It is safe beside a running backup, but then leaves the objects to a later
-    /// call.
-    pub fn prune(&self, keep: NonZeroUsize) -> BoxFuture<'_, Result<Pruned>> {
-        self.prune_with(PruneOptions::new(keep))
-    }
-
-    /// Like [`prune`](Self::prune), with further options.
-    pub fn prune_with(&self, options: PruneOptions) -> BoxFuture<'_, Result<Pruned>> {
+    /// Keeps the newest complete backups of each choice of streams, and the newest copy of every
+    /// stream. `options` is their number, or [`PruneOptions`]. It is safe beside a running backup,
+    /// but then leaves the objects to a later call.
+    pub fn prune(&self, options: impl Into<PruneOptions>) -> BoxFuture<'_, Result<Pruned>> {
+        let options = options.into();
         Box::pin(async move { prune::prune(&self.repository, &options).await })
     }
 

@@ -44,6 +44,12 @@ impl PruneOptions {
     }
 }
 
+impl From<NonZeroUsize> for PruneOptions {
+    fn from(keep: NonZeroUsize) -> PruneOptions {
+        PruneOptions::new(keep)
+    }
+}
+
 #[derive(Debug, PartialEq, Eq)]
 enum Fate {
     Kept,

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::rc::Rc;
 
 use palisade_sidecar::recovery::{self, RestoreTarget};
-use palisade_sidecar::{Timings, Voter, VoterConfig};
+use palisade_sidecar::{Voter, VoterConfig};
 use palisade_sidecar_metadata::host::{self, files::Mode};
 
 use crate::machine::DIRECTORY;
@@ -37,13 +37,9 @@ pub(crate) async fn run_restored(member: Member, snapshot: Rc<[u8]>) -> Result<(
 
 async fn run(member: Member, peers: Vec<(String, String)>) -> Result<(), Error> {
     let config = VoterConfig {
-        name: member.to_string(),
-        data_directory: DIRECTORY.into(),
-        listen: member.address(),
         admin_listen: member.admin_address(),
-        peers,
         failure_domain: member.to_string(),
-        timings: Timings::default(),
+        ..VoterConfig::new(&member.to_string(), DIRECTORY.into(), member.address(), peers)
     };
     Err(Voter::start(config).await?.failed().await.into())
 }

@@ -230,7 +230,7 @@ impl<'a, C: Connection> Requests<'a, C> {
         key: PartitionKey,
         action: impl FnOnce(&str) -> Action<'_>,
     ) -> Result<(), DataError> {
-        if !self.port.service.context.addresses().serves_clients() {
+        if self.port.service.context.config().refuses_clients {
             return Err(DataError::ClientsRefused);
         }
         if self.caller.is_unrestricted() {
@@ -341,7 +341,7 @@ impl<'a, C: Connection> Requests<'a, C> {
         let as_user = |claim: Claim| Claim { user: user.clone().or(claim.user), ..claim };
         let work: LocalFuture<_> = match request {
             TransactionRequest::CreateCoordinators => {
-                if !self.port.service.context.addresses().serves_clients() {
+                if self.port.service.context.config().refuses_clients {
                     return Err(DataError::ClientsRefused);
                 }
                 self.check_right(TRANSACTIONS_STREAM, |_| Action::Transact)?;

@@ -114,7 +114,7 @@ fn registration(context: &NodeContext, identity: &NodeIdentity) -> Registration 
         admin_address: context.addresses().advertised_admin(),
         rack: context.config().rack.clone(),
         history: context.directory().history().history(),
-        host: context.addresses().options().host.clone().unwrap_or_default(),
+        host: context.config().host.clone().unwrap_or_default(),
         version: NEWEST_VERSION,
     }
 }

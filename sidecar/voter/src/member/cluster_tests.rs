@@ -42,14 +42,10 @@ impl Group {
             tempfile::tempdir_in(concat!(env!("CARGO_MANIFEST_DIR"), "/../../target")).unwrap();
         let peers = [("v1", 7001), ("v2", 7002), ("v3", 7003)];
         let peers = peers.map(|(name, port)| (name.to_owned(), address(port)));
-        let config = |(name, listen): &(String, SocketAddr)| VoterConfig {
-            name: name.clone(),
-            data_directory: directory.path().join(name),
-            listen: *listen,
-            admin_listen: *listen,
-            peers: peers.iter().map(|(name, at)| (name.clone(), at.to_string())).collect(),
-            failure_domain: String::new(),
-            timings: Timings::default(),
+        let config = |(name, listen): &(String, SocketAddr)| {
+            let peers = peers.iter().map(|(name, at)| (name.clone(), at.to_string())).collect();
+            let config = VoterConfig::new(name, directory.path().join(name), *listen, peers);
+            VoterConfig { admin_listen: *listen, ..config }
         };
         let configs: Vec<_> = peers.iter().map(config).collect();
         let running = configs.iter().map(|_| None).collect();

@@ -7,7 +7,7 @@ use palisade_engine::io::UnflushedSyncs;
 use palisade_sidecar_metadata::security::{OpenPortError, Security};
 use palisade_sidecar_metadata::timings::Timings;
 
-/// The configuration of one voter.
+/// The configuration of one voter. [`VoterConfig::new`] fills in the defaults.
 #[derive(Clone, Debug)]
 pub struct VoterConfig {
     /// The voter's name. It must appear in `peers`, unless that list is empty.
@@ -29,23 +29,41 @@ pub struct VoterConfig {
     pub failure_domain: String,
     /// The timeouts, which must be the same on every voter.
     pub timings: Timings,
-}
-
-/// Optional settings in addition to [`VoterConfig`]. Start from [`VoterOptions::default`].
-#[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct VoterOptions {
     /// The `host:port` at which other voters and nodes reach this voter. They try it when the
     /// address that they know fails.
     pub advertise: Option<String>,
-    /// The `host:port` at which others reach the admin API. The default is
-    /// [`VoterConfig::admin_listen`].
+    /// The `host:port` at which others reach the admin API. The default is `admin_listen`.
     pub advertise_admin: Option<String>,
     /// TLS and access control. The default is neither.
     pub security: Security,
     /// Whether to start on a disk whose syncs are known not to flush, such as ext4 with
     /// `nobarrier`. A power cut can then erase votes and committed changes.
     pub allows_unflushed_syncs: bool,
+}
+
+impl VoterConfig {
+    /// Returns the default configuration, whose admin API listens on a free loopback port.
+    #[must_use]
+    pub fn new(
+        name: &str,
+        data_directory: PathBuf,
+        listen: SocketAddr,
+        peers: Vec<(String, String)>,
+    ) -> VoterConfig {
+        VoterConfig {
+            name: name.to_owned(),
+            data_directory,
+            listen,
+            admin_listen: SocketAddr::from(([127, 0, 0, 1], 0)),
+            peers,
+            failure_domain: String::new(),
+            timings: Timings::default(),
+            advertise: None,
+            advertise_admin: None,
+            security: Security::default(),
+            allows_unflushed_syncs: false,
+        }
+    }
 }
 
 /// Why a voter did not start. Nothing was changed unless the variant says otherwise.
@@ -136,7 +154,7 @@ pub enum StartError {
         lineage: u64,
     },
     /// The disk's syncs are known not to flush.
-    #[error("{0}; or accept that risk with `VoterOptions::allows_unflushed_syncs`")]
+    #[error("{0}; or accept that risk with `VoterConfig::allows_unflushed_syncs`")]
     UnflushedSyncs(UnflushedSyncs),
     /// Another process uses the directory.
     #[error("{path} is in use by another process")]

@@ -19,7 +19,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 
-use super::config::{StartError, VoterConfig, VoterOptions};
+use super::config::{StartError, VoterConfig};
 use super::context::VoterContext;
 use super::proposer::LeaderRequest;
 use super::session_queue::{IncomingSessions, SessionConnection};
@@ -55,23 +55,10 @@ impl MetadataRole {
     ///
     /// [`StartError`] names the file or address and says what to do.
     pub async fn start(config: VoterConfig) -> Result<MetadataRole, StartError> {
-        MetadataRole::start_with(config, VoterOptions::default()).await
+        MetadataRole::start_as_version(config, UNKNOWN_VERSION).await
     }
 
-    /// Like [`start`](MetadataRole::start), for a voter that advertises other addresses than it
-    /// binds.
-    ///
-    /// # Errors
-    ///
-    /// As for [`start`](MetadataRole::start).
-    pub async fn start_with(
-        config: VoterConfig,
-        options: VoterOptions,
-    ) -> Result<MetadataRole, StartError> {
-        MetadataRole::start_as_version(config, options, UNKNOWN_VERSION).await
-    }
-
-    /// Like [`start_with`](MetadataRole::start_with), for a voter that reports `version` to the
+    /// Like [`start`](MetadataRole::start), for a voter that reports `version` to the
     /// others. Only the crate above this one knows the version of the whole build.
     ///
     /// # Errors
@@ -79,13 +66,12 @@ impl MetadataRole {
     /// As for [`start`](MetadataRole::start).
     pub async fn start_as_version(
         config: VoterConfig,
-        options: VoterOptions,
         version: &'static str,
     ) -> Result<MetadataRole, StartError> {
         let address = config.listen;
         let bound = Listener::bind(address).await;
         let listener = bound.map_err(|source| StartError::Listen { address, source })?;
-        Ok(MetadataRole::of(start::start(config, options, version, listener).await?))
+        Ok(MetadataRole::of(start::start(config, version, listener).await?))
     }
 
     /// Like [`start`](MetadataRole::start), but uses a socket that is already bound instead of
@@ -98,8 +84,7 @@ impl MetadataRole {
         config: VoterConfig,
         listener: TcpListener,
     ) -> Result<MetadataRole, StartError> {
-        let options = VoterOptions::default();
-        let started = start::start(config, options, UNKNOWN_VERSION, Listener::Tcp(listener));
+        let started = start::start(config, UNKNOWN_VERSION, Listener::Tcp(listener));
         Ok(MetadataRole::of(started.await?))
     }
 

@@ -24,7 +24,7 @@ mod raft_node;
 mod session_queue;
 mod start;
 
-pub use config::{StartError, VoterConfig, VoterOptions};
+pub use config::{StartError, VoterConfig};
 pub use diagnostics::examine::DRILL_MAX;
 pub use health::{ClusterHealth, ReplicaCopy, ReplicaState, ReplicaStatus, Tolerance};
 pub(crate) use health::{Fault, FaultTimes, Outage, offline_replicas};

@@ -19,7 +19,7 @@ use socket2::{SockRef, TcpKeepalive};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::config::{StartError, VoterConfig, VoterOptions};
+use super::config::{StartError, VoterConfig};
 use super::context::VoterContext;
 use super::diagnostics::host_info;
 use super::diagnostics::last_seen::LastSeen;
@@ -70,20 +70,18 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 #[inline(never)]
 pub(super) fn start(
     config: VoterConfig,
-    options: VoterOptions,
     version: &'static str,
     listener: Listener,
 ) -> BoxFuture<'static, Result<Arc<VoterContext>, StartError>> {
-    Box::pin(open_and_spawn(config, options, version, listener))
+    Box::pin(open_and_spawn(config, version, listener))
 }
 
 async fn open_and_spawn(
     config: VoterConfig,
-    options: VoterOptions,
     version: &'static str,
     listener: Listener,
 ) -> Result<Arc<VoterContext>, StartError> {
-    let founder = check(&config, &options)?;
+    let founder = check(&config)?;
     let bound = enable_keepalive(&listener).and_then(|()| listener.address());
     let bound = bound.map_err(|source| StartError::Listen { address: config.listen, source })?;
     let path = config.data_directory.clone();
@@ -100,8 +98,8 @@ async fn open_and_spawn(
         identity.clone(),
         machine.clone(),
         config.peers.iter().cloned().collect(),
-        own_address(&config, &options, bound),
-        Connector::new(options.security.credentials()),
+        own_address(&config, bound),
+        Connector::new(config.security.credentials()),
         config.timings.voter_silent / 2,
         config.timings.heartbeat,
     );
@@ -114,8 +112,11 @@ async fn open_and_spawn(
     let (leader_checks, rounds) = CheckQueue::new();
     let file_system = host_info::file_system(&config.data_directory);
     let voter = Arc::new(VoterContext {
-        admin_address: options.advertise_admin.unwrap_or_else(|| config.admin_listen.to_string()),
-        security: options.security,
+        admin_address: config
+            .advertise_admin
+            .clone()
+            .unwrap_or_else(|| config.admin_listen.to_string()),
+        security: config.security.clone(),
         version,
         lifecycle: Lifecycle::new(),
         directory: LocalDirectory::new(directory, halt, file_system),
@@ -145,16 +146,12 @@ async fn open_and_spawn(
 }
 
 /// Returns the address that this voter advertises to the others.
-fn own_address(
-    config: &VoterConfig,
-    options: &VoterOptions,
-    bound: SocketAddr,
-) -> Option<OwnAddress> {
+fn own_address(config: &VoterConfig, bound: SocketAddr) -> Option<OwnAddress> {
     let among_peers = config.peers.iter().find(|(name, _)| *name == config.name);
-    let address = (options.advertise.clone())
+    let address = (config.advertise.clone())
         .or_else(|| among_peers.map(|(_, address)| address.clone()))
         .or_else(|| (!bound.ip().is_unspecified()).then(|| bound.to_string()))?;
-    Some(OwnAddress { address, is_advertised: options.advertise.is_some() })
+    Some(OwnAddress { address, is_advertised: config.advertise.is_some() })
 }
 
 /// Enables TCP keepalive. This side never writes first, so a connection from a machine that lost
@@ -231,10 +228,10 @@ async fn supervise(voter: Arc<VoterContext>, mut tasks: JoinSet<()>) {
 }
 
 /// Validates the names and addresses. Returns the voter's Raft id if it is an initial voter.
-fn check(config: &VoterConfig, options: &VoterOptions) -> Result<Option<RaftId>, StartError> {
-    let own_name = options.security.check_own_name(&config.name);
+fn check(config: &VoterConfig) -> Result<Option<RaftId>, StartError> {
+    let own_name = config.security.check_own_name(&config.name);
     own_name.map_err(|problem| StartError::Certificate { problem })?;
-    let mut advertised = options.advertise.iter().chain(&options.advertise_admin);
+    let mut advertised = config.advertise.iter().chain(&config.advertise_admin);
     if let Some(address) = advertised.find(|address| check_address(address).is_err()) {
         return Err(StartError::BadAddress { name: config.name.clone(), address: address.clone() });
     }
@@ -257,8 +254,8 @@ fn check(config: &VoterConfig, options: &VoterOptions) -> Result<Option<RaftId>,
     if !config.failure_domain.is_empty() && check_node_name(&config.failure_domain).is_err() {
         return Err(StartError::BadFailureDomain { name: config.failure_domain.clone() });
     }
-    options.security.check_port(config.listen)?;
-    options.security.check_port(config.admin_listen)?;
+    config.security.check_port(config.listen)?;
+    config.security.check_port(config.admin_listen)?;
     if config.peers.is_empty() {
         return Ok(None);
     }

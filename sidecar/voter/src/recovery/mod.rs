@@ -16,7 +16,7 @@ mod snapshot_file;
 mod survivor;
 
 pub use difference::{Difference, differences};
-pub use new_lineage::{Plan, RecoveryError, apply, apply_with, plan};
+pub use new_lineage::{Plan, RecoveryError, apply, plan};
 pub use snapshot_file::{RestoreTarget, restore};
 pub use snapshot_file::{SnapshotSummary, inspect};
 pub use survivor::{Survivor, probe, rank};

@@ -194,20 +194,13 @@ async fn open(data_dir: &Path) -> Result<(StoppedVoter, Plan), RecoveryError> {
 /// that are only partitioned from this host cannot be detected: by confirming the plan, the
 /// operator guarantees that they never run again.
 ///
+/// The other voters are probed with `credentials`. In a cluster with TLS, those must have the
+/// survivor's certificate.
+///
 /// # Errors
 ///
 /// [`RecoveryError`]. Nothing was changed.
-pub async fn apply(data_dir: &Path, id: &str) -> Result<Plan, RecoveryError> {
-    apply_with(data_dir, id, Credentials::default()).await
-}
-
-/// Like [`apply`], for a cluster with TLS. The other voters are probed with `credentials`, which
-/// must have the survivor's certificate.
-///
-/// # Errors
-///
-/// As for [`apply`].
-pub async fn apply_with(
+pub async fn apply(
     data_dir: &Path,
     id: &str,
     credentials: Credentials,

@@ -63,14 +63,14 @@ async fn last_copy_of_a_deleted_stream_stays_until_it_is_forgotten() {
     it.save().await;
     let mut options = PruneOptions::new(NonZeroUsize::MIN);
 
-    let pruned = it.archive.prune_with(options.clone()).await.unwrap();
+    let pruned = it.archive.prune(options.clone()).await.unwrap();
 
     assert_eq!((pruned.backups.len(), pruned.bytes), (0, 200));
     assert_eq!(it.restore("gone").await.unwrap().watermarks().committed, Offset(2));
     options.forget = vec!["mistyped".into()];
-    assert!(matches!(it.archive.prune_with(options.clone()).await, Err(BackupError::Refused(_))));
+    assert!(matches!(it.archive.prune(options.clone()).await, Err(BackupError::Refused(_))));
     options.forget = vec!["gone".into()];
-    assert_eq!(it.archive.prune_with(options).await.unwrap().bytes, 200);
+    assert_eq!(it.archive.prune(options).await.unwrap().bytes, 200);
 }
 
 #[tokio::test]

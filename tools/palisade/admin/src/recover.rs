@@ -58,7 +58,7 @@ pub(crate) async fn recover(command: &RecoverCommand, json: bool) -> anyhow::Res
         }
         RecoverCommand::Apply { data_dir, plan, credentials, disk } => {
             Refusal::check_flushes(data_dir, disk.allow_unflushed_syncs)?;
-            let applied = recovery::apply_with(data_dir, plan, credentials.load()?).await;
+            let applied = recovery::apply(data_dir, plan, credentials.load()?).await;
             let plan = applied.map_err(classify)?;
             if json {
                 println!("{}", serde_json::to_string(&plan)?);

@@ -92,7 +92,7 @@ async fn prune(
     if is_interactive() && !is_confirmed && !options.dry_run {
         let mut trial = options.clone();
         trial.dry_run = true;
-        let Pruned { backups, bytes, .. } = archive.prune_with(trial).await.map_err(classify)?;
+        let Pruned { backups, bytes, .. } = archive.prune(trial).await.map_err(classify)?;
         if !backups.is_empty() || bytes > 0 {
             let count = counted(backups.len(), "backup");
             let ids: String = backups.iter().flat_map(|id| ["\n  ", id]).collect();
@@ -100,7 +100,7 @@ async fn prune(
         }
     }
     let is_dry_run = options.dry_run;
-    let pruned = archive.prune_with(options).await.map_err(classify)?;
+    let pruned = archive.prune(options).await.map_err(classify)?;
     let backups = counted(pruned.backups.len(), "backup");
     let bytes = HumanBytes(pruned.bytes);
     let text = if is_dry_run {

@@ -111,15 +111,9 @@ impl Member {
 
     /// Returns the settings for running a voter in this process.
     pub fn voter_config(&self, timings: Timings) -> VoterConfig {
-        VoterConfig {
-            name: self.name.clone(),
-            data_directory: self.directory.clone(),
-            listen: self.listen,
-            admin_listen: self.admin,
-            peers: self.peers.clone(),
-            failure_domain: String::new(),
-            timings,
-        }
+        let directory = self.directory.clone();
+        let config = VoterConfig::new(&self.name, directory, self.listen, self.peers.clone());
+        VoterConfig { admin_listen: self.admin, timings, ..config }
     }
 
     /// Returns the settings for running a node in this process.

@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use palisade_sidecar::security::Security;
-use palisade_sidecar::{
-    NodeAgent, NodeConfig, NodeOptions, Timings, Voter, VoterConfig, VoterOptions,
-};
+use palisade_sidecar::{NodeAgent, NodeConfig, Timings, Voter, VoterConfig};
 use tokio::runtime::{Builder, Runtime};
 
 use crate::Members;
@@ -33,23 +31,22 @@ impl InProcess {
         security_of: impl Fn(&str) -> Security,
     ) -> anyhow::Result<InProcess> {
         let members = Members::on_loopback(directory, 1, nodes)?;
-        let mut options = VoterOptions::default();
+        let mut config = members[0].voter_config(Timings::default());
         // These clusters hold only disposable data.
-        options.allows_unflushed_syncs = true;
-        options.security = security_of(&members[0].name);
-        let voter = Voter::start_with(members[0].voter_config(Timings::default()), options).await;
+        config.allows_unflushed_syncs = true;
+        config.security = security_of(&members[0].name);
+        let voter = Voter::start(config).await;
         let mut cluster =
             InProcess { voter: voter.context("starting a voter")?, nodes: Vec::new() };
         for member in members.nodes() {
             let mut config = member.node_config();
-            let mut options = NodeOptions::default();
             // Several nodes would all choose the same cores.
             config.pin_shards = nodes == 1;
             configure(&mut config);
-            options.allows_unflushed_syncs = true;
-            options.security = security_of(&member.name);
+            config.allows_unflushed_syncs = true;
+            config.security = security_of(&member.name);
             let starting = || format!("starting {}", member.name);
-            let node = NodeAgent::start_with(config, options).await.with_context(starting)?;
+            let node = NodeAgent::start(config).await.with_context(starting)?;
             node.ready(READY_TIMEOUT).await.with_context(starting)?;
             cluster.nodes.push(node);
         }

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use palisade_sidecar::types::Finding;
-use palisade_sidecar::{NodeAgent, Voter, VoterConfig, VoterOptions};
+use palisade_sidecar::{NodeAgent, Voter, VoterConfig};
 
 use crate::sidecar;
 
@@ -13,19 +13,14 @@ const FINDING: &str = "inner_voter_stopped";
 
 pub(crate) struct InnerVoter {
     config: VoterConfig,
-    options: VoterOptions,
     /// The running voter, or the reason why there is none.
     voter: Result<Voter, String>,
 }
 
 impl InnerVoter {
-    pub(crate) async fn start(
-        config: VoterConfig,
-        options: VoterOptions,
-        json: bool,
-    ) -> anyhow::Result<InnerVoter> {
-        let voter = Ok(sidecar::start(config.clone(), options.clone(), json).await?);
-        Ok(InnerVoter { config, options, voter })
+    pub(crate) async fn start(config: VoterConfig, json: bool) -> anyhow::Result<InnerVoter> {
+        let voter = Ok(sidecar::start(config.clone(), json).await?);
+        Ok(InnerVoter { config, voter })
     }
 
     /// Reopens the voter whenever it has failed. Until then, the node reports the reason.
@@ -46,7 +41,7 @@ impl InnerVoter {
             let advice = "remove the cause; the voter then reopens by itself".to_owned();
             node.set_finding(FINDING, Some(Finding { code: FINDING.to_owned(), what, advice }));
             tokio::time::sleep(REOPEN_PAUSE).await;
-            let reopened = Voter::start_with(self.config.clone(), self.options.clone()).await;
+            let reopened = Voter::start(self.config.clone()).await;
             self.voter = reopened.map_err(|error| error.to_string());
             if self.voter.is_ok() {
                 print_to_stderr!("palisade: voter {name} has reopened");

@@ -7,8 +7,8 @@ use anyhow::Context;
 use palisade_engine::EngineConfig;
 
 use palisade_sidecar::security::Security;
-use palisade_sidecar::{IdentityError, NodeAgent, NodeConfig, NodeError, NodeOptions};
-use palisade_sidecar::{StartError, VoterConfig, VoterOptions};
+use palisade_sidecar::{IdentityError, NodeAgent, NodeConfig, NodeError};
+use palisade_sidecar::{StartError, VoterConfig};
 
 use crate::advertised::{advertised, advertised_admin};
 use crate::args::{Io, NodeRunArgs, SidecarRunArgs};
@@ -49,26 +49,22 @@ pub async fn run_with(
     let stop_within = args.stop_within;
     let security = args.security().load()?;
     let own_voter = voter_of(&args, &security)?;
-    let (config, mut options) = config_of(args)?;
+    let mut config = config_of(args)?;
     let name = config.name.clone();
-    options.security = security;
-    options.other_ports.extend(ports);
+    config.security = security;
+    config.other_ports.extend(ports);
     // The voter must not form a cluster for a node that cannot start.
-    NodeAgent::check(&config, &options).map_err(|error| UsageError(error.to_string()))?;
+    NodeAgent::check(&config).map_err(|error| UsageError(error.to_string()))?;
     let mut voter = match own_voter {
-        Some((config, options)) => {
-            Some(InnerVoter::start(config, options, json).await.map_err(explain_voter_error)?)
-        }
+        Some(config) => Some(InnerVoter::start(config, json).await.map_err(explain_voter_error)?),
         None => None,
     };
     let start = async || {
-        let agent = NodeAgent::start_with(config.clone(), options.clone())
-            .await
-            .map_err(classify_start_error);
+        let agent = NodeAgent::start(config.clone()).await.map_err(classify_start_error);
         agent.with_context(|| format!("starting node {name}"))
     };
     let mut agent = start().await?;
-    announce(&config, &options, &agent, json);
+    announce(&config, &agent, json);
     let mut restart_pause = Duration::ZERO;
     let failed = loop {
         let advised = async {
@@ -106,21 +102,21 @@ pub async fn run_with(
 }
 
 /// Prints the addresses of a node that has started.
-fn announce(config: &NodeConfig, options: &NodeOptions, agent: &NodeAgent, json: bool) {
+fn announce(config: &NodeConfig, agent: &NodeAgent, json: bool) {
     let name = &config.name;
     let directory = config.data_directory.display().to_string();
     let listen = agent.data_address().unwrap_or(config.listen);
-    let admin = admin_url(agent.admin_address(), &options.security);
+    let admin = admin_url(agent.admin_address(), &config.security);
     if json {
         let started = serde_json::json!({
             "event": "started", "node": name, "listen": listen, "admin": admin,
             "data_dir": directory, "version": palisade_sidecar::RELEASE,
-            "advertise": options.advertise, "advertise_admin": options.advertise_admin,
+            "advertise": config.advertise, "advertise_admin": config.advertise_admin,
         });
         println!("{started}");
     } else {
         println!("node {name} at {listen}, admin API at {admin}, data in {directory}");
-        if let Some(advertise) = &options.advertise {
+        if let Some(advertise) = &config.advertise {
             println!("node {name} advertises {advertise}");
         }
     }
@@ -192,10 +188,7 @@ async fn wait_for_stop(
 }
 
 /// Returns the configuration of this node's voter, if the node is listed in `--voters`.
-fn voter_of(
-    args: &NodeRunArgs,
-    security: &Security,
-) -> anyhow::Result<Option<(VoterConfig, VoterOptions)>> {
+fn voter_of(args: &NodeRunArgs, security: &Security) -> anyhow::Result<Option<VoterConfig>> {
     let voters = &args.voters;
     if !voters.is_empty() && voters.len().is_multiple_of(2) {
         let what = format!(
@@ -228,7 +221,7 @@ fn voter_of(
     Ok(Some(sidecar::config_of(voter, security.clone())?))
 }
 
-fn config_of(args: NodeRunArgs) -> anyhow::Result<(NodeConfig, NodeOptions)> {
+fn config_of(args: NodeRunArgs) -> anyhow::Result<NodeConfig> {
     let name = required(args.name, "name")?;
     let data_dir = required(args.data_dir, "data-dir")?;
     let mut sidecars = args.sidecars;
@@ -239,22 +232,21 @@ fn config_of(args: NodeRunArgs) -> anyhow::Result<(NodeConfig, NodeOptions)> {
     let mut config = NodeConfig::new(&name, data_dir, sidecars);
     config.listen = args.listen.unwrap_or_else(|| LISTEN.into());
     config.admin_listen = args.admin_listen.unwrap_or_else(|| ADMIN_LISTEN.into());
-    let mut options = NodeOptions::default();
     let advertise = args.advertise.as_ref();
     let advertise_admin = args.advertise_admin.as_ref();
-    options.advertise = advertised(config.listen, advertise)?;
-    options.advertise_admin = advertised_admin(config.admin_listen, advertise_admin, advertise)?;
+    config.advertise = advertised(config.listen, advertise)?;
+    config.advertise_admin = advertised_admin(config.admin_listen, advertise_admin, advertise)?;
     config.rack = args.rack.unwrap_or_default();
-    options.host = args.host.filter(|host| !host.is_empty());
+    config.host = args.host.filter(|host| !host.is_empty());
     config.shards =
         args.shards.unwrap_or_else(|| EngineConfig::new(&config.data_directory).shard_per_core());
     config.pin_shards = !args.unpinned;
-    options.allows_unflushed_syncs = args.allow_unflushed_syncs;
-    options.polling_gap = args.no_polling.then_some(Duration::ZERO);
+    config.allows_unflushed_syncs = args.allow_unflushed_syncs;
+    config.polling_gap = args.no_polling.then_some(Duration::ZERO);
     if let Some(rate) = args.scrub_bytes_per_second {
         config.scrub_bytes_per_second = rate;
     }
     config.io = args.io.unwrap_or(Io::Auto).into();
     config.timings = timings_of(args.profile, args.timings.as_ref()).map_err(UsageError)?;
-    Ok((config, options))
+    Ok(config)
 }

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use anyhow::Context;
 use palisade_sidecar::Voter;
 use palisade_sidecar::security::Security;
-use palisade_sidecar::{StartError, VoterConfig, VoterOptions};
+use palisade_sidecar::{StartError, VoterConfig};
 
 use crate::advertised::{advertised, advertised_admin};
 use crate::args::SidecarRunArgs;
@@ -29,9 +29,9 @@ pub async fn run(args: SidecarRunArgs, json: bool) -> anyhow::Result<Outcome> {
     let args = args.over(file);
     let stop_within = args.stop_within;
     let security = args.security().load()?;
-    let (config, options) = config_of(args, security)?;
+    let config = config_of(args, security)?;
     let name = config.name.clone();
-    let voter = start(config, options, json).await?;
+    let voter = start(config, json).await?;
     let failure = tokio::select! {
         () = signals.next() => None,
         failure = voter.failed() => Some(failure),
@@ -42,16 +42,12 @@ pub async fn run(args: SidecarRunArgs, json: bool) -> anyhow::Result<Outcome> {
 }
 
 /// Starts a voter and prints its addresses.
-pub(crate) async fn start(
-    config: VoterConfig,
-    options: VoterOptions,
-    json: bool,
-) -> anyhow::Result<Voter> {
+pub(crate) async fn start(config: VoterConfig, json: bool) -> anyhow::Result<Voter> {
     let name = config.name.clone();
     let listen = config.listen;
     let directory = config.data_directory.display().to_string();
-    let VoterOptions { advertise, advertise_admin, security, .. } = options.clone();
-    let voter = Voter::start_with(config, options).await.map_err(|error| match error {
+    let VoterConfig { advertise, advertise_admin, security, .. } = config.clone();
+    let voter = Voter::start(config).await.map_err(|error| match error {
         StartError::Locked { .. } => Refusal(error.to_string()).into(),
         StartError::UnflushedSyncs(unflushed) => Refusal::of_unflushed(&unflushed).into(),
         StartError::Certificate { .. }
@@ -90,7 +86,7 @@ pub(crate) async fn stop(voter: Voter) -> anyhow::Result<()> {
 pub(crate) fn config_of(
     args: SidecarRunArgs,
     security: Security,
-) -> Result<(VoterConfig, VoterOptions), UsageError> {
+) -> Result<VoterConfig, UsageError> {
     let name = required(args.name, "name")?;
     if args.join && !args.peers.is_empty() {
         let what =
@@ -110,16 +106,11 @@ pub(crate) fn config_of(
     let admin_listen = args.admin_listen.unwrap_or_else(|| ADMIN_LISTEN.into());
     let advertise = args.advertise.as_ref();
     let advertise_admin = args.advertise_admin.as_ref();
-    let mut options = VoterOptions::default();
-    options.security = security;
-    options.allows_unflushed_syncs = args.allow_unflushed_syncs;
-    // Without `--advertise`, the others know the address from `--peers` or `voter add`, whatever is
-    // bound.
-    if advertise.is_some() {
-        options.advertise = advertised(listen, advertise)?;
-    }
-    options.advertise_admin = advertised_admin(admin_listen, advertise_admin, advertise)?;
-    let config = VoterConfig {
+    Ok(VoterConfig {
+        // Without `--advertise`, the others know the address from `--peers` or `voter add`,
+        // whatever is bound.
+        advertise: if advertise.is_some() { advertised(listen, advertise)? } else { None },
+        advertise_admin: advertised_admin(admin_listen, advertise_admin, advertise)?,
         data_directory: required(args.data_dir, "data-dir")?,
         listen,
         admin_listen,
@@ -127,6 +118,7 @@ pub(crate) fn config_of(
         timings: timings_of(args.profile, args.timings.as_ref()).map_err(UsageError)?,
         peers,
         name,
-    };
-    Ok((config, options))
+        security,
+        allows_unflushed_syncs: args.allow_unflushed_syncs,
+    })
 }
