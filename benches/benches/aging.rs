@@ -78,7 +78,7 @@ impl Store {
     }
 
     fn packs(&self) -> u64 {
-        self.engine.pack_metrics()[0].packs
+        self.engine.metrics().shards[0].packs
     }
 
     /// Returns the rate in MB/s, and the bytes written per byte.

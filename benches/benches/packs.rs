@@ -108,7 +108,7 @@ fn slow_scan(table: &mut RatioTable) {
         let bytes: u64 = unread.by_ref().take(SCANNED).map(scan_all).sum();
         bytes as f64 / 1e6 / clock.elapsed().as_secs_f64()
     });
-    let packs = engine.pack_metrics()[0];
+    let packs = engine.metrics().shards[0];
     table.note(format!("slow partitions: {} MiB in {} packs", packs.pack_bytes >> 20, packs.packs));
     block_on(engine.close()).expect("a clean close");
 }

@@ -90,7 +90,7 @@ impl Logs {
 fn journal_counts(engine: &Engine) -> [u64; 3] {
     let metrics = engine.metrics();
     let shard = &metrics.shards[0];
-    [shard.journal_frames, shard.journal_groups, engine.pack_metrics()[0].flushes]
+    [shard.journal_frames, shard.journal_groups, engine.metrics().shards[0].flushes]
 }
 
 fn compare(table: &mut RatioTable, partitions: u64) {
@@ -187,7 +187,7 @@ fn compare_medium(table: &mut RatioTable, partitions: u64) {
         write,
     );
     let appended = engine.metrics().shards[0].append_bytes;
-    let packs = engine.pack_metrics()[0];
+    let packs = engine.metrics().shards[0];
     table.note(format!(
         "16 KiB, {partitions} partitions: the device transferred {} % of the appended bytes; {} % \
          stayed in their frames; {} promotions",

@@ -3,7 +3,6 @@
 //! | call | result |
 //! |---|---|
 //! | [`Engine::metrics`](crate::Engine::metrics) | [`EngineMetrics`]: counters and gauges |
-//! | [`Engine::pack_metrics`](crate::Engine::pack_metrics) | [`PackMetrics`] for each shard |
 //! | [`Engine::partitions`](crate::Engine::partitions) | a [`PartitionStatus`] for each partition |
 //! | [`Engine::report`](crate::Engine::report) | [`OpenReport`]: what recovery found and did |
 //! | [`Engine::close`](crate::Engine::close) | [`CloseReport`]: which partitions closed cleanly |
@@ -16,8 +15,8 @@
 pub use crate::handles::PartitionCounts;
 #[doc(inline)]
 pub use crate::handles::{
-    CloseReport, EngineMetrics, OpenReport, PackMetrics, PartitionOpened, PartitionStatus,
-    ProducerStatus, ShardMetrics,
+    CloseReport, EngineMetrics, OpenReport, PartitionOpened, PartitionStatus, ProducerStatus,
+    ShardMetrics,
 };
 #[doc(inline)]
 pub use crate::partition::ReplicaFault;

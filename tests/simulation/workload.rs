@@ -372,7 +372,7 @@ fn tail_is_read_without_a_gap_while_groups_move_from_journal_to_segment() {
 
             let shards = opened.engine.metrics().shards;
             assert!(opened.journal_frames() > frames, "seed {seed}: {shards:?}");
-            let is_flushed = opened.engine.pack_metrics().iter().any(|shard| shard.flushes > 0);
+            let is_flushed = opened.engine.metrics().shards.iter().any(|shard| shard.flushes > 0);
             let is_stored = shards.iter().any(|shard| shard.stored_groups > 0);
             assert!(is_stored || is_flushed, "seed {seed}: {shards:?}");
             world.check(&opened.partition).await;

@@ -195,6 +195,25 @@ pub struct ShardMetrics {
     pub recycled_bytes: u64,
     /// Bytes in the tail cache.
     pub tail_bytes: u64,
+    /// The packs, which are the files that slow partitions share.
+    pub packs: u64,
+    /// The bytes of batches in them, including garbage that has not been collected.
+    pub pack_bytes: u64,
+    /// The garbage that the last collection has left in them. It is freed when space is short.
+    pub reclaimable_bytes: u64,
+    /// Packs written from the journal since the engine opened.
+    pub flushes: u64,
+    /// Bytes of batches that flushes did not copy, because their frames became part of a pack.
+    pub in_place_bytes: u64,
+    /// Bytes that are allocated for the journal's bulk files, and hold no frames yet.
+    pub unused_bulk_bytes: u64,
+    /// Bytes that merges and garbage collection have copied.
+    pub rewritten_bytes: u64,
+    /// Partitions that have moved from the packs to segment files of their own.
+    pub promotions: u64,
+    /// Whether a file of the shard's journal was deleted or truncated while in use. Its partitions
+    /// then write to segment files instead of packs until the engine is opened again.
+    pub has_lost_journal: bool,
     /// The latest round-trip time of a no-op through the ring.
     pub turn_latency: Duration,
     /// The longest such round-trip time so far.
@@ -206,12 +225,11 @@ pub struct ShardMetrics {
 }
 
 impl ShardMetrics {
-    /// Returns the disk space that is allocated but holds no segment records yet, apart from
-    /// [`PackMetrics::unused_bulk_bytes`](crate::status::PackMetrics::unused_bulk_bytes).
+    /// Returns the disk space that is allocated but holds no records yet.
     #[must_use]
     pub fn preallocated_bytes(&self) -> u64 {
         let ahead = self.unfilled_bytes + self.next_segment_bytes;
-        ahead + self.recycled_bytes + self.journal_file_bytes
+        ahead + self.recycled_bytes + self.journal_file_bytes + self.unused_bulk_bytes
     }
 }
 
@@ -265,6 +283,15 @@ fn metrics_of(counters: &ShardCounters) -> ShardMetrics {
         journal_file_bytes: log.journal_file_bytes.get(),
         recycled_bytes: log.recycled_bytes.get(),
         tail_bytes: log.tail_bytes.get(),
+        packs: log.packs.get(),
+        pack_bytes: log.pack_bytes.get(),
+        reclaimable_bytes: log.pack_garbage_bytes.get(),
+        flushes: log.packs_written.get(),
+        in_place_bytes: log.pack_bytes_in_place.get(),
+        unused_bulk_bytes: log.unused_bulk_bytes.get(),
+        rewritten_bytes: log.pack_bytes_rewritten.get(),
+        promotions: log.promotions.get(),
+        has_lost_journal: log.lost_journals.get() > 0,
         turn_latency: Duration::from_micros(counters.turn_last_us.get()),
         turn_latency_longest: Duration::from_micros(counters.turn_longest_us.get()),
         oldest_write: (oldest_write != 0).then(|| Duration::from_micros(oldest_write)),

@@ -56,7 +56,7 @@ fn medium_batches_are_written_once_and_not_merged() {
             world.runtime().run_for(Duration::from_millis(5));
         }
 
-        let metrics = engine.pack_metrics()[0];
+        let metrics = engine.metrics().shards[0];
         assert!(
             metrics.in_place_bytes > (24 * record_bytes * rounds / 5 * 4) as u64,
             "{metrics:?}"
@@ -79,7 +79,7 @@ fn idle_journal_releases_the_file_of_its_last_pack() {
     let world = SimulatedWorld::new(1);
     let slow = SlowPartitions::new(8, 16 << 10);
     let (engine, partitions) = fill(&world, &slow, 0);
-    while engine.pack_metrics()[0].in_place_bytes == 0 {
+    while engine.metrics().shards[0].in_place_bytes == 0 {
         world.run(slow.append_rounds(&partitions, 1));
         world.runtime().run_for(Duration::from_millis(20));
     }
@@ -103,7 +103,7 @@ fn real_files_become_packs() {
         let (engine, _) = fill(&world, &slow, 100);
 
         if has_bulk_files(&world) {
-            assert!(engine.pack_metrics()[0].in_place_bytes > 0, "no bulk file became a pack");
+            assert!(engine.metrics().shards[0].in_place_bytes > 0, "no bulk file became a pack");
         }
         world.close(engine);
         let report = offline::verify(&world.directory(), None).expect("the scan ends");
@@ -123,7 +123,7 @@ pub(crate) fn crash_while_files_become_packs(
     crash_in(world, operation);
 
     let has_crashed = world.run_to_crash(async {
-        while engine.pack_metrics()[0].in_place_bytes == 0 {
+        while engine.metrics().shards[0].in_place_bytes == 0 {
             slow.append_rounds(&partitions, 1).await;
             slow.append_rounds(&partitions[..1], 1).await;
         }
@@ -185,7 +185,7 @@ fn batches_are_copied_if_a_bulk_file_cannot_be_created_or_linked() {
 
         let (engine, _) = fill(&world, &slow, 30);
 
-        let metrics = engine.pack_metrics()[0];
+        let metrics = engine.metrics().shards[0];
         assert!(metrics.flushes > 0 && metrics.in_place_bytes == 0, "{metrics:?}");
         world.crash(Crash::Mixed);
         world.storage().clear_faults();
@@ -198,12 +198,12 @@ fn garbage_in_former_bulk_files_is_collected() {
     let world = SimulatedWorld::new(4);
     let slow = SlowPartitions::new(12, 9_000);
     let (engine, partitions) = fill(&world, &slow, 60);
-    assert!(engine.pack_metrics()[0].in_place_bytes > 0);
+    assert!(engine.metrics().shards[0].in_place_bytes > 0);
 
     partitions[2..].iter().for_each(|partition| world.run(slow.trim(partition, 60)));
     world.runtime().run_for(Duration::from_secs(3));
 
-    let metrics = engine.pack_metrics()[0];
+    let metrics = engine.metrics().shards[0];
     assert!(metrics.pack_bytes <= 2 * 2 * 60 * 9_100, "{metrics:?}");
     world.run(slow.check(&engine));
 }

@@ -144,7 +144,7 @@ fn background_passes_keep_the_lags_and_the_tombstone_delay_across_a_restart() {
     let engine = world.open();
     assert_eq!(records_after(45, &world.partition(&engine)), 9);
     assert!(
-        engine.pack_metrics()[0].pack_bytes < 12_000 && files_with(&world, "segment").is_empty()
+        engine.metrics().shards[0].pack_bytes < 12_000 && files_with(&world, "segment").is_empty()
     );
 }
 

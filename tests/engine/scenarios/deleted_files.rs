@@ -23,7 +23,7 @@ fn records_outlive_a_deleted_table_or_journal() {
         world.runtime().run_for(NOTICED_WITHIN);
         world.run(slow.append_rounds(&partitions[1..], 5));
 
-        assert_eq!(engine.pack_metrics()[0].has_lost_journal, extension == "journal");
+        assert_eq!(engine.metrics().shards[0].has_lost_journal, extension == "journal");
         world.crash(Crash::LoseUnsynced);
         assert_eq!(world.run(slow.check_readable(&open(&world))), []);
     }

@@ -49,7 +49,8 @@ fn append(world: &SimulatedWorld, slow: &SlowPartitions, partitions: &[Partition
 /// Appends until more than the whole arena has arrived since the last flush.
 fn fill_beyond_arena(world: &SimulatedWorld, slow: &SlowPartitions) -> (Engine, Vec<Partition>) {
     let (engine, partitions) = open(world, slow);
-    let progress = || (engine.pack_metrics()[0].flushes, engine.metrics().shards[0].journal_bytes);
+    let progress =
+        || (engine.metrics().shards[0].flushes, engine.metrics().shards[0].journal_bytes);
     let mut at_flush = progress();
     while progress().1 - at_flush.1 <= ARENA_BYTES as u64 {
         assert!(progress().1 < 64 << 20, "the files do not outgrow the arena");
@@ -104,14 +105,14 @@ fn file_outgrows_the_arena_and_stays_readable() {
         let (engine, partitions) = fill_beyond_arena(&world, &slow);
 
         assert!(engine.metrics().shards[0].journal_memory_bytes < ARENA_BYTES as u64 / 16);
-        let in_place_bytes = engine.pack_metrics()[0].in_place_bytes;
+        let in_place_bytes = engine.metrics().shards[0].in_place_bytes;
         // A reader that is so far behind asks for a flush, which must not finish before the reads.
         world.storage().inject(Fault::new(DiskOperation::Link, FaultKind::Delay(SLOW_LINK)));
         world.run(slow.check(&engine));
         world.run(check_times(&partitions[0]));
-        assert_eq!(engine.pack_metrics()[0].in_place_bytes, in_place_bytes);
+        assert_eq!(engine.metrics().shards[0].in_place_bytes, in_place_bytes);
         world.runtime().run_for(SLOW_LINK);
-        assert!(engine.pack_metrics()[0].in_place_bytes - in_place_bytes > 3 << 20);
+        assert!(engine.metrics().shards[0].in_place_bytes - in_place_bytes > 3 << 20);
         world.run(slow.check(&engine));
     }
 }
@@ -160,8 +161,8 @@ fn replay_into_a_segment_takes_the_unused_space_of_bulk_files() {
         let world = SimulatedWorld::new(6);
         let slow = SlowPartitions::new(PARTITIONS, RECORD_BYTES);
         let (engine, partitions) = fill_beyond_arena(&world, &slow);
-        let flushes = engine.pack_metrics()[0].flushes;
-        while engine.pack_metrics()[0].flushes == flushes {
+        let flushes = engine.metrics().shards[0].flushes;
+        while engine.metrics().shards[0].flushes == flushes {
             append(&world, &slow, &partitions, 1);
         }
         let own_files = world.run(engine.open_partition(&name("empty/0"))).expect("it is open");
@@ -220,12 +221,12 @@ fn flush_copies_evicted_frames_if_their_file_cannot_be_linked() {
     let world = SimulatedWorld::new(3);
     let slow = SlowPartitions::new(PARTITIONS, RECORD_BYTES).with_short_records(0.3);
     let (engine, _) = fill_beyond_arena(&world, &slow);
-    let before = engine.pack_metrics()[0];
+    let before = engine.metrics().shards[0];
     world.storage().inject(Fault::new(DiskOperation::Link, FaultKind::Io).for_ever());
 
     world.runtime().run_for(Duration::from_secs(15));
 
-    let after = engine.pack_metrics()[0];
+    let after = engine.metrics().shards[0];
     assert_eq!((after.flushes, after.in_place_bytes), (before.flushes + 1, before.in_place_bytes));
     world.run(slow.check(&engine));
     world.crash(Crash::LoseUnsynced);
@@ -239,7 +240,7 @@ fn damaged_evicted_batch_is_reported_alone_and_flushed() {
     let (engine, partitions) = fill_beyond_arena(&world, &slow);
     let offset = partitions[2].watermarks().committed.0 - 5;
     let (file, position) = find_in_bulk_file(&world, &slow.record(2, offset));
-    let flushes = engine.pack_metrics()[0].flushes;
+    let flushes = engine.metrics().shards[0].flushes;
 
     world.flip(&file, position, 1);
     let log = world.run(read_log(&partitions[2])).expect("the other records are readable");
@@ -247,7 +248,7 @@ fn damaged_evicted_batch_is_reported_alone_and_flushed() {
     let damage: Vec<_> = log.damage.iter().map(|it| (&it.path, it.offsets.clone())).collect();
     assert_eq!(damage, [(&file, offset..offset + 1)]);
     world.runtime().run_for(Duration::from_secs(1));
-    assert_eq!(engine.pack_metrics()[0].flushes, flushes + 1);
+    assert_eq!(engine.metrics().shards[0].flushes, flushes + 1);
     assert_eq!(world.run(slow.check_readable(&engine)).len(), 1);
 }
 
@@ -265,7 +266,7 @@ fn large_files_are_given_up_without_traffic_or_when_space_is_short() {
         let world = SimulatedWorld::new(5);
         let slow = SlowPartitions::new(PARTITIONS, RECORD_BYTES);
         let (engine, _) = fill_beyond_arena(&world, &slow);
-        assert!(engine.pack_metrics()[0].unused_bulk_bytes > ARENA_BYTES as u64);
+        assert!(engine.metrics().shards[0].unused_bulk_bytes > ARENA_BYTES as u64);
         assert_eq!(
             engine.metrics().shards[0].journal_file_bytes,
             bytes_of(&world, "journal")[0] as u64

@@ -54,7 +54,7 @@ fn large_batches_are_written_once_until_one_partition_has_most_of_the_traffic() 
         }
         // The last bulk file becomes a pack when the traffic has ended.
         world.runtime().run_for(Duration::from_secs(12));
-        engine.pack_metrics()[0]
+        engine.metrics().shards[0]
     };
 
     let even = append_slowly(8);
@@ -73,7 +73,7 @@ fn real_packs_with_large_batches_pass_verification() {
 
     world.run(async { slow.append_rounds(&slow.open(&engine).await, 4).await });
 
-    assert_eq!(engine.pack_metrics()[0].promotions, 0);
+    assert_eq!(engine.metrics().shards[0].promotions, 0);
     world.close(engine);
     let report = offline::verify(&world.directory(), None).unwrap();
     assert!(!report.has_damage(), "{report:?}");
@@ -113,7 +113,7 @@ fn appends_end_when_a_failed_flush_freezes_the_journal() {
     world.run(join_all(partitions.iter().map(|partition| slow.append(partition))));
 
     assert!(partitions.iter().any(|partition| partition.stopped().is_some()));
-    assert!(engine.pack_metrics()[0].promotions > 0);
+    assert!(engine.metrics().shards[0].promotions > 0);
     world.storage().clear_faults();
     world.kill(engine);
     world.run(slow.check(&open(&world)));

@@ -120,7 +120,7 @@ fn quiet_packed_partition_is_trimmed_and_compacted_by_its_segment_size() {
 
         world.runtime().run_for(Duration::from_secs(25));
 
-        assert_eq!(engine.pack_metrics()[0].promotions, 0);
+        assert_eq!(engine.metrics().shards[0].promotions, 0);
         let records = count_records(&world, &partition);
         assert!(records <= (100_000 + (64 << 10)) / 10_000 + 1, "{records} with {setting:?}");
     }

@@ -90,7 +90,7 @@ pub(crate) fn damage_an_index_for_a_while(world: SimulatedWorld) {
     partitions[1..].iter().for_each(|it| world.run(slow.trim(it, 300)));
     world.runtime().run_for(Duration::from_secs(5));
 
-    assert!(engine.pack_metrics()[0].rewritten_bytes > 0);
+    assert!(engine.metrics().shards[0].rewritten_bytes > 0);
     world.close(engine);
     assert!(world.files().contains(&pack), "s/0 needs {}", pack.display());
     world.overwrite(&pack, 0, &intact);
@@ -119,7 +119,7 @@ fn recovery_reports_the_records_of_a_lost_pack_and_keeps_the_later_ones() {
     let world = SimulatedWorld::new(5);
     let slow = SlowPartitions::new(5, RECORD_BYTES);
     let (engine, partitions) = fill(&world, &slow, 1);
-    while engine.pack_metrics()[0].flushes == 0 {
+    while engine.metrics().shards[0].flushes == 0 {
         world.run(slow.append_rounds(&partitions, 1));
     }
     let first = files_with(&world, "pack").remove(0);

@@ -36,7 +36,7 @@ fn space_falls_below_twice_the_live_bytes() {
     world.run(drop_most(&slow, &engine, &partitions));
     world.runtime().run_for(COLLECTED_WITHIN);
 
-    let metrics = engine.pack_metrics()[0];
+    let metrics = engine.metrics().shards[0];
     assert!(metrics.pack_bytes <= 2 * 102 * 1_100, "{metrics:?}");
     assert_eq!(files_with(&world, "pack").len() as u64, metrics.packs);
     world.run(slow.check(&engine));
@@ -62,7 +62,7 @@ fn cost_of_a_trim_beside(rounds: u64) -> (u64, u64) {
         world.runtime().run_for(COLLECTED_WITHIN);
         operations = world.storage().operations() - before;
     }
-    let metrics = engine.pack_metrics()[0];
+    let metrics = engine.metrics().shards[0];
     assert!(metrics.reclaimable_bytes >= 2 * 8_000, "the collection has run: {metrics:?}");
     (operations, metrics.packs)
 }
@@ -103,14 +103,14 @@ fn crash_at_any_step_of_a_collection_loses_nothing() {
         let has_crashed = world.run_to_crash(async {
             drop_most(&slow, &engine, &partitions).await;
             world.runtime().sleep(COLLECTED_WITHIN).await;
-            assert!(engine.pack_metrics()[0].rewritten_bytes > 0);
+            assert!(engine.metrics().shards[0].rewritten_bytes > 0);
         });
 
         world.crash(crash);
         let engine = open(world);
         world.runtime().run_for(COLLECTED_WITHIN);
         world.run(slow.check(&engine));
-        assert_eq!(files_with(world, "pack").len() as u64, engine.pack_metrics()[0].packs);
+        assert_eq!(files_with(world, "pack").len() as u64, engine.metrics().shards[0].packs);
         has_crashed
     });
 }
@@ -126,7 +126,7 @@ fn full_disk_rejects_appends_until_a_trim_frees_space() {
     let error = partitions.iter().cycle().find_map(append).expect("the disk fills up");
 
     assert!(matches!(error, AppendError::DiskFull { .. }), "{error}");
-    assert!(engine.pack_metrics()[0].pack_bytes > 3 << 20, "{:?}", engine.pack_metrics());
+    assert!(engine.metrics().shards[0].pack_bytes > 3 << 20, "{:?}", engine.metrics().shards);
     for partition in &partitions[1..] {
         world.run(slow.trim(partition, partition.watermarks().log_end.0));
     }
@@ -152,16 +152,16 @@ fn small_share_of_garbage_is_freed_on_a_full_disk() {
         world.storage().set_capacity_bytes(8 << 20);
         let (engine, partitions) = fill(&world, &slow, 0);
         let deleted = fill_disk(&world, &slow, &partitions) / count;
-        let full = engine.pack_metrics()[0];
+        let full = engine.metrics().shards[0];
 
         world.run(slow.delete(&engine, &partitions[0]));
 
         world.runtime().run_for(COLLECTED_WITHIN);
-        let rewritten = engine.pack_metrics()[0];
+        let rewritten = engine.metrics().shards[0];
         assert!(rewritten.pack_bytes + deleted as u64 * 300 < full.pack_bytes, "{rewritten:?}");
         fill_disk(&world, &slow, &partitions[1..]);
         // The table's own growth takes some of the space on so small a disk.
-        let refilled = engine.pack_metrics()[0];
+        let refilled = engine.metrics().shards[0];
         assert!(refilled.reclaimable_bytes < deleted as u64 * 1_000, "{refilled:?}");
         world.run(slow.check(&engine));
     }
@@ -174,7 +174,7 @@ fn small_share_of_garbage_is_reported_and_kept_until_space_is_short() {
     let (engine, partitions) = fill(&world, &slow, 200);
     world.run(slow.delete(&engine, &partitions[0]));
     world.runtime().run_for(COLLECTED_WITHIN);
-    let before = engine.pack_metrics()[0];
+    let before = engine.metrics().shards[0];
     assert!((400_000..650_000).contains(&before.reclaimable_bytes), "{before:?}");
 
     // The first time, the table's obsolete commits may free enough.
@@ -184,7 +184,7 @@ fn small_share_of_garbage_is_reported_and_kept_until_space_is_short() {
         world.runtime().run_for(COLLECTED_WITHIN);
     }
 
-    let after = engine.pack_metrics()[0];
+    let after = engine.metrics().shards[0];
     assert!(after.pack_bytes + 300_000 < before.pack_bytes, "{after:?}");
     assert!(after.reclaimable_bytes + 300_000 < before.reclaimable_bytes, "{after:?}");
 }

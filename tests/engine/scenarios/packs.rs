@@ -47,7 +47,7 @@ fn slow_partitions_share_a_few_files(world: &impl World) {
     let (engine, _) = fill(world, &slow, 60);
 
     world.run(slow.check(&engine));
-    let metrics = engine.pack_metrics()[0];
+    let metrics = engine.metrics().shards[0];
     assert!(metrics.rewritten_bytes > 0 && metrics.packs < metrics.flushes, "{metrics:?}");
     world.close(engine);
     assert_eq!(files_with(world, "segment"), Vec::<PathBuf>::new());
@@ -85,11 +85,11 @@ pub(crate) fn crash_in_flush_or_merge(
 ) -> bool {
     let slow = SlowPartitions::new(4, 9_000);
     let (engine, partitions) = fill(world, &slow, 11);
-    assert_eq!(engine.pack_metrics()[0].rewritten_bytes, 0);
+    assert_eq!(engine.metrics().shards[0].rewritten_bytes, 0);
     crash_in(world, operation);
 
     let has_crashed = world.run_to_crash(async {
-        while engine.pack_metrics()[0].rewritten_bytes == 0 {
+        while engine.metrics().shards[0].rewritten_bytes == 0 {
             slow.append_rounds(&partitions, 1).await;
         }
         slow.append_rounds(&partitions, 2).await;
@@ -160,7 +160,7 @@ fn retry_is_recognised_after_a_crash_when_only_a_pack_has_its_batch() {
     };
     let first = send(&partitions[0]);
     world.run(slow.append_rounds(&partitions[1..], 25));
-    assert!(engine.pack_metrics()[0].flushes > 2, "the journal has wrapped around");
+    assert!(engine.metrics().shards[0].flushes > 2, "the journal has wrapped around");
 
     world.crash(Crash::LoseUnsynced);
 
@@ -203,7 +203,11 @@ fn retention_by_size_and_age_deletes_packed_records() {
     let starts: Vec<_> = partitions.iter().map(|it| it.watermarks().log_start.0).collect();
     assert!((100..=175).contains(&starts[0]) && starts[1] == 200, "{starts:?}");
     let live_bytes = (200 - starts[0]) * 4_100;
-    assert!(engine.pack_metrics()[0].pack_bytes <= 2 * live_bytes, "{:?}", engine.pack_metrics());
+    assert!(
+        engine.metrics().shards[0].pack_bytes <= 2 * live_bytes,
+        "{:?}",
+        engine.metrics().shards
+    );
 }
 
 #[test]
@@ -220,7 +224,7 @@ fn large_batch_moves_its_partition_to_a_file_whatever_step_crashes() {
                 partitions[0].append(batch(std::slice::from_ref(&large)), Default::default());
             append.await.expect("the append succeeds");
             is_appended.set(true);
-            assert_eq!(engine.pack_metrics()[0].promotions, 1);
+            assert_eq!(engine.metrics().shards[0].promotions, 1);
         });
 
         world.crash(crash);
@@ -243,7 +247,7 @@ fn hot_partition_gets_a_file_and_gives_it_up_when_it_is_idle() {
 
     world.run(slow.append_rounds(&partitions[..1], 150));
 
-    assert_eq!(engine.pack_metrics()[0].promotions, 1);
+    assert_eq!(engine.metrics().shards[0].promotions, 1);
     assert!(engine.metrics().shards[0].groups > 0);
     world.runtime().run_for(Duration::from_secs(61));
     assert_eq!(world.storage().open_files(), open_files);

@@ -82,7 +82,7 @@ impl<'a> Stream<'a> {
     }
 
     fn in_place_bytes(&self) -> u64 {
-        self.engine.pack_metrics()[0].in_place_bytes
+        self.engine.metrics().shards[0].in_place_bytes
     }
 }
 
@@ -162,7 +162,10 @@ fn pool_is_deleted_without_traffic_when_space_is_short_and_at_a_close() {
 
         end(&world, &stream.engine);
 
-        assert_eq!(files_with(&world, "pack").len() as u64, stream.engine.pack_metrics()[0].packs);
+        assert_eq!(
+            files_with(&world, "pack").len() as u64,
+            stream.engine.metrics().shards[0].packs
+        );
     }
 }
 
@@ -227,7 +230,7 @@ fn shard_count_changes_after_a_kill_with_frames_in_a_recycled_file() {
     let engine = world.open_as(|config| config.shards = 3).expect("the engine opens");
 
     world.run(slow.check(&engine));
-    let packs: u64 = engine.pack_metrics().iter().map(|shard| shard.packs).sum();
+    let packs: u64 = engine.metrics().shards.iter().map(|shard| shard.packs).sum();
     assert_eq!(files_with(&world, "pack").len() as u64, packs);
 }
 

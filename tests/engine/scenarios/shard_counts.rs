@@ -24,7 +24,7 @@ fn records_survive_the_merges_after_each_change_of_the_count() {
         world.runtime().run_for(Duration::from_secs(2));
 
         world.run(slow.check(&engine));
-        rewritten_bytes += engine.pack_metrics()[0].rewritten_bytes;
+        rewritten_bytes += engine.metrics().shards[0].rewritten_bytes;
         if run % 2 == 0 { world.close(engine) } else { world.crash(Crash::LoseUnsynced) }
     }
     assert!(rewritten_bytes > 0, "no packs were merged");

@@ -165,7 +165,7 @@ fn change_of_the_shard_count_survives_a_crash_at_any_step() {
             let slow = SlowPartitions::new(4, 5_000);
             let engine = world.run(open_shards(world, before));
             let partitions = world.run(slow.open(&engine));
-            while engine.pack_metrics().iter().map(|shard| shard.flushes).sum::<u64>() < 2 {
+            while engine.metrics().shards.iter().map(|shard| shard.flushes).sum::<u64>() < 2 {
                 world.run(slow.append_rounds(&partitions, 1));
             }
             world.crash(crash);

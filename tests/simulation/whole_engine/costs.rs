@@ -80,7 +80,7 @@ pub(super) async fn check_space(
     }
     settle(world).await;
 
-    let pack_bytes = engine.pack_metrics().iter().map(|shard| shard.pack_bytes).sum();
+    let pack_bytes = engine.metrics().shards.iter().map(|shard| shard.pack_bytes).sum();
     // A run of batches in a pack is live until its last batch is trimmed.
     let run_bytes = (64 << 10) * engine.partitions().len() as u64;
     at_most("the packs hold", pack_bytes, 2 * bytes + run_bytes);
@@ -91,7 +91,7 @@ pub(super) async fn check_space(
 pub(super) async fn check_empty(world: &SimulatedWorld, engine: &Engine, largest: Limits) {
     assert!(engine.partitions().is_empty());
     settle(world).await;
-    let pack_bytes = engine.pack_metrics().iter().map(|shard| shard.pack_bytes).sum();
+    let pack_bytes = engine.metrics().shards.iter().map(|shard| shard.pack_bytes).sum();
     at_most("the packs of an empty engine hold", pack_bytes, 0);
     at_most("an empty directory takes", used_bytes(world), shard_bytes(largest));
 }

@@ -228,11 +228,11 @@ impl Run {
     fn detach(&mut self) {
         self.users.detach();
         let Some(engine) = self.engine.take() else { return };
-        for (packs, shard) in engine.pack_metrics().iter().zip(engine.metrics().shards) {
+        for shard in engine.metrics().shards {
             let counts = [
-                ("flush", packs.flushes),
-                ("rewrite", packs.rewritten_bytes),
-                ("promotion", packs.promotions),
+                ("flush", shard.flushes),
+                ("rewrite", shard.rewritten_bytes),
+                ("promotion", shard.promotions),
                 ("recycling", shard.recycled_segments),
                 ("full disk", self.cx.was_disk_full().into()),
             ];

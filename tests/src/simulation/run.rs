@@ -129,7 +129,7 @@ impl Coverage {
         let replaced_copies = members.filter(|(_, storage)| is_replaced(storage)).count();
         let engines = cluster.nodes.iter().filter_map(|node| node.running());
         let in_place_bytes =
-            engines.flat_map(|it| it.engine.pack_metrics()).map(|it| it.in_place_bytes).sum();
+            engines.flat_map(|it| it.engine.metrics().shards).map(|it| it.in_place_bytes).sum();
         Coverage {
             self_elections: elected.len(),
             fresh_reads,

@@ -1,7 +1,7 @@
 //! The node's metrics in `/metrics`.
 
 use palisade_engine::Engine;
-use palisade_engine::status::{PackMetrics, ShardMetrics};
+use palisade_engine::status::ShardMetrics;
 use palisade_sidecar_metadata::wire::session::health::PeerLag;
 
 use super::status::{
@@ -49,15 +49,14 @@ pub(crate) fn write(node: &Components, text: &mut MetricsText) {
     let read = node.connections.read_bytes();
     text.counter("read_bytes_total", "Bytes of batches sent to clients", read);
     let shards = node.context.engine().map(Engine::metrics).unwrap_or_default().shards;
-    let packs = node.context.engine().map(Engine::pack_metrics).unwrap_or_default();
-    of_shards(&shards, &packs, text);
+    of_shards(&shards, text);
     let refused =
         shards.iter().map(|it| it.disk_full).sum::<u64>() + node.load.queue_reserve.refusals();
     text.counter("appends_disk_full_total", "Appends rejected for lack of disk space", refused);
     let waiting = shards.iter().map(|shard| shard.too_many_producers).sum::<u64>();
     let help = "Appends of new producers rejected because a partition remembers too many";
     text.counter("appends_too_many_producers_total", help, waiting);
-    of_packs(&packs, text);
+    of_packs(&shards, text);
     of_health(node, text);
 }
 
@@ -94,7 +93,7 @@ fn of_health(node: &Components, text: &mut MetricsText) {
 type Counter = fn(&ShardMetrics) -> u64;
 
 /// Writes the shards' metrics: the sum for counts, and the maximum for latencies.
-fn of_shards(shards: &[ShardMetrics], packs: &[PackMetrics], text: &mut MetricsText) {
+fn of_shards(shards: &[ShardMetrics], text: &mut MetricsText) {
     let sum = |of: fn(&ShardMetrics) -> u64| shards.iter().map(of).sum::<u64>();
     let counters: [(&str, &str, Counter); 17] = [
         ("append_batches_total", "Batches assigned an offset", |s| s.appends),
@@ -124,8 +123,7 @@ fn of_shards(shards: &[ShardMetrics], packs: &[PackMetrics], text: &mut MetricsT
     }
     let waiting = sum(|shard| shard.appends_in_flight);
     text.gauge("appends_in_flight", "Appends not acknowledged yet", waiting);
-    let preallocated = sum(ShardMetrics::preallocated_bytes)
-        + packs.iter().map(|shard| shard.unused_bulk_bytes).sum::<u64>();
+    let preallocated = sum(ShardMetrics::preallocated_bytes);
     text.gauge("preallocated_bytes", "Allocated bytes that hold no records yet", preallocated);
     let recycled = sum(|shard| shard.recycled_bytes);
     text.gauge("recycled_bytes", "Bytes in recycled segment files", recycled);
@@ -134,8 +132,8 @@ fn of_shards(shards: &[ShardMetrics], packs: &[PackMetrics], text: &mut MetricsT
     text.gauge("ring_latency_seconds", help, slowest.as_secs_f64());
 }
 
-fn of_packs(shards: &[PackMetrics], text: &mut MetricsText) {
-    let sum = |of: fn(&PackMetrics) -> u64| shards.iter().map(of).sum::<u64>();
+fn of_packs(shards: &[ShardMetrics], text: &mut MetricsText) {
+    let sum = |of: fn(&ShardMetrics) -> u64| shards.iter().map(of).sum::<u64>();
     text.gauge("packs", "Files that slow partitions share", sum(|shard| shard.packs));
     text.gauge("pack_bytes", "Bytes in packs, including garbage", sum(|shard| shard.pack_bytes));
     let help = "Garbage in packs that is freed when space is short";

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use palisade_engine::cluster::LeaseState;
-use palisade_engine::status::{PackMetrics, PartitionCounts, PartitionStatus, ShardMetrics};
+use palisade_engine::status::{PartitionCounts, PartitionStatus, ShardMetrics};
 use palisade_engine::{Engine, PartitionId};
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::status::node::{
@@ -55,7 +55,7 @@ pub(super) fn status_without_partitions(node: &Components) -> NodeStatus {
             engine.missing_copies().iter().map(ToString::to_string).collect()
         }),
         shards: node.context.engine().map_or_else(Vec::new, |engine| {
-            engine.metrics().shards.iter().zip(&engine.pack_metrics()).map(counters_of).collect()
+            engine.metrics().shards.iter().map(counters_of).collect()
         }),
     }
 }
@@ -121,7 +121,7 @@ pub(super) fn group_commit_bytes(shard: &ShardMetrics) -> u64 {
     shard.group_bytes + shard.journal_bytes
 }
 
-fn counters_of((shard, packs): (&ShardMetrics, &PackMetrics)) -> ShardCounters {
+fn counters_of(shard: &ShardMetrics) -> ShardCounters {
     ShardCounters {
         appends: shard.appends,
         records: shard.records,
@@ -135,7 +135,7 @@ fn counters_of((shard, packs): (&ShardMetrics, &PackMetrics)) -> ShardCounters {
         repaired_segments: shard.repaired_segments,
         turns: shard.turns,
         appends_in_flight: shard.appends_in_flight,
-        preallocated_bytes: shard.preallocated_bytes() + packs.unused_bulk_bytes,
+        preallocated_bytes: shard.preallocated_bytes(),
         recycled_bytes: shard.recycled_bytes,
     }
 }

@@ -189,7 +189,7 @@ pub(super) fn check_unclaimed(context: &NodeContext, streams: &BTreeSet<u128>) -
 }
 
 fn check_journals(name: &str, engine: &Engine) -> Option<Finding> {
-    engine.pack_metrics().iter().any(|shard| shard.has_lost_journal).then(|| {
+    engine.metrics().shards.iter().any(|shard| shard.has_lost_journal).then(|| {
         let what = format!("a journal of node {name} was deleted or truncated while in use");
         let advice = "stop the node with SIGTERM and start it again; until then its small appends \
                       are slower";

@@ -81,9 +81,9 @@ fn build(workload: Workload, is_killed: bool) -> Vec<SampleFile> {
             let has_pack = (0..100).any(|_| {
                 world.run(append_rounds(workload, &partitions[1..], 1));
                 world.runtime().run_for(Duration::from_millis(5));
-                engine.pack_metrics()[0].in_place_bytes > 0
+                engine.metrics().shards[0].in_place_bytes > 0
             });
-            assert!(has_pack, "{:?}", engine.pack_metrics());
+            assert!(has_pack, "{:?}", engine.metrics().shards);
         }
     }
     world.run(partitions[1].trim(Offset(2))).expect("no fault occurs");

@@ -206,10 +206,11 @@ impl Trimmer {
 /// not slow down the other side of a comparison.
 pub(crate) fn settle(engine: &Engine) {
     let work = |shard: &ShardMetrics| {
-        [shard.groups, shard.groups_in_flight, shard.checkpoints, shard.next_segment_bytes]
+        let segments = [shard.groups, shard.groups_in_flight, shard.next_segment_bytes];
+        let packs = [shard.flushes, shard.rewritten_bytes, shard.promotions, shard.pack_bytes];
+        (segments, packs, shard.checkpoints, shard.unused_bulk_bytes)
     };
-    let progress =
-        || (engine.metrics().shards.iter().map(work).collect::<Vec<_>>(), engine.pack_metrics());
+    let progress = || engine.metrics().shards.iter().map(work).collect::<Vec<_>>();
     let clock = Stopwatch::start();
     let mut before = progress();
     while clock.elapsed() < SETTLE_TIME_MAX {
