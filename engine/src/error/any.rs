@@ -146,7 +146,7 @@ fn of_append(error: &AppendError) -> Class {
     use AppendError as E;
     let kind = match error {
         E::Busy { retry_after } | E::NotReady { retry_after } => return Class::retry(*retry_after),
-        E::LeaseExpired { .. } | E::TooManyProducers | E::TransactionsOff => ErrorKind::Unavailable,
+        E::LeaseExpired { .. } | E::TooManyProducers => ErrorKind::Unavailable,
         E::NotOwner | E::Fenced { .. } | E::ProducerFenced { .. } => ErrorKind::Fenced,
         E::OffsetMismatch { .. }
         | E::OutOfOrder { .. }

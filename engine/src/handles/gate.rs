@@ -138,13 +138,6 @@ pub struct Gate {
 }
 
 impl Gate {
-    /// Lets this node's partitions take part in transactions. Call it after each open, once every
-    /// node that may hold a replica runs a release with transactions: an older one cannot follow
-    /// such a partition, and its connection to this node would fail for all others too.
-    pub fn allow_transactions(&self) {
-        self.engine.gate.allows_transactions.store(true, std::sync::atomic::Ordering::Release);
-    }
-
     pub(crate) fn backdated(&self) -> &crate::partition::BackdatedStreams {
         &self.engine.gate.backdated
     }

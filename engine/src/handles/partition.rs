@@ -419,8 +419,7 @@ impl Partition {
     ///
     /// # Errors
     ///
-    /// [`AppendError::TransactionsOff`], [`AppendError::HoldsState`], and those of an append that
-    /// has written nothing.
+    /// [`AppendError::HoldsState`], and those of an append that has written nothing.
     pub async fn ticket(&self) -> Result<Ticket, AppendError> {
         Ticket::take(self).await
     }

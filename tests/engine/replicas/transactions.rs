@@ -119,7 +119,6 @@ async fn check_all(cluster: &Cluster, owner: usize, expected: &[&str]) {
 
 fn start(cluster: &Cluster, node: usize) {
     cluster.start(node);
-    cluster.engine(node).gate().allow_transactions();
 }
 
 /// Damages the header of one batch with this role in a node's segments: the last but `skipped`.
@@ -146,7 +145,6 @@ fn on_both_layouts(seed: u64, test: impl Fn(&Cluster, &ReplicaSet)) {
 }
 
 fn elect_first(cluster: &Cluster) -> ReplicaSet {
-    ALL.iter().for_each(|node| cluster.engine(*node).gate().allow_transactions());
     let set = cluster.set(&ALL, 2);
     cluster.run(cluster.elect_and_wait(0, &set));
     set

@@ -160,10 +160,6 @@ pub enum AppendError {
     /// A batch of a transaction has no producer id, or a sequence number of more than 32 bits.
     #[error("a batch of a transaction needs a producer id, and a sequence number below 2^32")]
     NoTransactionalProducer,
-    /// The coordinator has not [allowed](crate::cluster::Gate::allow_transactions) transactions,
-    /// because some replica may run a release without them.
-    #[error("transactions are not allowed on this node yet")]
-    TransactionsOff,
     /// The partition holds consumer groups, keyed state or transactions, which only their own calls
     /// may change. Or it holds a queue, and the batch belongs to a transaction.
     #[error("the partition holds a queue or other state, and cannot take these records")]

@@ -43,8 +43,6 @@ pub(crate) struct GateState {
     pub(crate) ownership: OwnershipFeed,
     /// Whether any open replica has ever had a fault. Until then, nobody needs to look for one.
     pub(crate) has_had_fault: Arc<AtomicBool>,
-    /// Whether the coordinator has confirmed that all replicas can store transactions.
-    pub(crate) allows_transactions: AtomicBool,
     /// The safety rules in force. Only tests turn any off.
     pub(crate) rules: Rules,
     /// The streams whose replicas join no further epoch.

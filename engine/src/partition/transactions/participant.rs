@@ -1,7 +1,6 @@
 //! Prepares a log for transactions, and answers the questions of their writers and coordinators.
 
 use std::rc::Rc;
-use std::sync::atomic::Ordering;
 
 use palisade_engine_format::RecordBatch;
 use palisade_engine_format::id::{Epoch, Offset};
@@ -60,10 +59,6 @@ impl JoinedLog {
         let log = &self.0;
         if !log.status.has_transactions() {
             self.epoch()?;
-            let gate = &log.context.gate;
-            if !log.context.is_standalone() && !gate.allows_transactions.load(Ordering::Acquire) {
-                return Err(AppendError::TransactionsOff);
-            }
             self.prepare().await.map_err(as_append_error)?;
         }
         let epoch = match self.epoch()? {

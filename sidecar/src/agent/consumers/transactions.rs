@@ -170,13 +170,12 @@ impl NodeTransactions {
         // The client may have found an ordinary stream of that name, which can still be deleted.
         let found =
             self.host.off_shard(lookup).await.inspect_err(|_| self.host.remote.disconnect());
-        self.note_coordinators(found?)
+        self.note_coordinators(found?);
+        Ok(())
     }
 
-    fn note_coordinators(&self, stream: u128) -> Result<(), DataError> {
-        self.context.engine().ok_or(DataError::Stopping)?.gate().allow_transactions();
+    fn note_coordinators(&self, stream: u128) {
         *lock(&self.host.remote.coordinators) = Some(stream);
-        Ok(())
     }
 
     fn calls(&self) -> TransactionCalls {
@@ -298,9 +297,7 @@ impl Participants for ClusterParticipants {
 /// Serves a coordinator until it fails, and returns the reason.
 pub(super) async fn host(Hosting { host, context, partition }: &Hosting) -> DataError {
     let node = NodeTransactions { host: host.clone(), context: context.clone() };
-    if let Err(error) = node.note_coordinators(partition.id().stream.0) {
-        return error;
-    }
+    node.note_coordinators(partition.id().stream.0);
     let participants =
         ClusterParticipants { host: Arc::downgrade(host), context: Arc::downgrade(context) };
     match TransactionCoordinator::open(partition.clone(), Arc::new(participants)).await {

@@ -88,9 +88,7 @@ pub(crate) fn append_error(error: AppendError) -> DataError {
         AppendError::NoTransactionalProducer | AppendError::HoldsState => {
             DataError::Invalid { reason: error.to_string() }
         }
-        AppendError::TransactionsOff | AppendError::TooManyProducers => {
-            DataError::Unavailable { reason: error.to_string() }
-        }
+        AppendError::TooManyProducers => DataError::Unavailable { reason: error.to_string() },
         _ => DataError::Unknown,
     }
 }

@@ -205,7 +205,7 @@ fn transaction_with_too_many_streams_is_refused() {
 }
 
 #[test]
-fn cluster_node_coordinates_nothing_and_takes_part_only_when_allowed() {
+fn cluster_node_coordinates_nothing_but_takes_part() {
     let cluster = Cluster::new(1, 1);
     cluster.run(async {
         cluster.elect_and_wait(0, &cluster.set(&[0], 1)).await;
@@ -214,10 +214,6 @@ fn cluster_node_coordinates_nothing_and_takes_part_only_when_allowed() {
         let refused = cluster.engine(0).producer("billing").await;
 
         assert!(matches!(refused, Err(TransactionError::StandaloneOnly)));
-        assert!(matches!(replica.ticket().await, Err(AppendError::TransactionsOff)));
-        let end = replica.end_transaction(TransactionId::new(7, 1), Decision::Abort).await;
-        assert!(matches!(end, Err(AppendError::TransactionsOff)));
-        cluster.engine(0).gate().allow_transactions();
         replica.ticket().await.unwrap();
     });
 }

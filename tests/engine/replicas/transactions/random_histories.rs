@@ -40,7 +40,6 @@ impl History {
         let mut random = Rng::with_seed(seed);
         let cluster =
             if random.u8(..3) > 0 { Cluster::new(seed, 4) } else { Cluster::packed(seed, 4) };
-        (0..4).for_each(|node| cluster.engine(node).gate().allow_transactions());
         let mut history = History {
             cluster,
             nodes: [0, 1, 2, 3],
