@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use futures_util::stream;
+use palisade_engine::id::PartitionId;
 use palisade_engine::{IoChoice, ShardIndex};
 use palisade_sidecar::client::{
     AppendOptions, BatchError, BatchingOptions, BatchingProducer, ClientError, Compression,
@@ -16,7 +17,6 @@ use palisade_sidecar_metadata::wire::data::{
 use palisade_sidecar_metadata::wire::frame::{DATA_FRAME_BYTES_MAX, read_frame, write_frame};
 use palisade_sidecar_metadata::wire::hello::{Hello, HelloAnswer};
 use palisade_sidecar_metadata::wire::reads::Guarantee;
-use palisade_sidecar_metadata::wire::session::PartitionKey;
 use std::time::Duration;
 use tokio::net::TcpStream;
 
@@ -25,11 +25,11 @@ use crate::harness::losing_proxy::LosingProxy;
 use crate::harness::{TIMEOUT, until};
 
 /// A connection that has asked for no shard, and the key of partition 0.
-async fn raw_client(client: &DataClient, stream: &str) -> (TcpStream, PartitionKey) {
+async fn raw_client(client: &DataClient, stream: &str) -> (TcpStream, PartitionId) {
     let owners = client.owners(stream).await.unwrap();
     let mut socket = TcpStream::connect(&owners.owners[0].address).await.unwrap();
     ask(&mut socket, &Request::Hello(Hello::of_client("raw", None)), Bytes::new()).await;
-    (socket, PartitionKey { stream: owners.stream, index: 0 })
+    (socket, PartitionId::new(owners.stream, 0))
 }
 
 async fn ask(socket: &mut TcpStream, request: &Request, payload: Bytes) -> (Response, Bytes) {
@@ -102,7 +102,7 @@ async fn clients_reach_the_shard_of_each_partition() {
     assert_eq!(forwarded(), 0);
     let (mut raw, key) = raw_client(&client, "s").await;
     for index in 0..12 {
-        let partition = PartitionKey { index, ..key };
+        let partition = PartitionId::new(key.stream.0, index);
         ask(&mut raw, &Request::Bounds { partition, is_stale: false }, Bytes::new()).await;
     }
     assert_eq!(forwarded(), 8, "this connection stays on the shard that accepted it");

@@ -1,17 +1,18 @@
 //! Tests a node against scripted voters: late pushes from a deposed leader, and voters that stop
 //! reading.
 
+use palisade_engine::id::PartitionId;
 use std::time::Duration;
 
 use crate::harness::{TIMEOUT, timings, until};
-use palisade_sidecar::types::{Lane, MetadataPoint};
+use palisade_sidecar::types::{Lane, MetadataPoint, Policy};
 use palisade_sidecar::{NodeAgent, NodeConfig};
 use palisade_sidecar_metadata::wire::frame::{MESSAGE_BYTES_MAX, receive, send};
 use palisade_sidecar_metadata::wire::grant_ranges::GrantRanges;
 use palisade_sidecar_metadata::wire::hello::{Hello, HelloAnswer, SESSION_MAGIC, Welcome};
 use palisade_sidecar_metadata::wire::session::{
-    FromNode, FromVoter, GrantChange, GrantFrame, NotLeading, PartitionKey, Policy, Push,
-    Registered, Renewal, RenewalAnswer, RenewalOutcome, Replica, Retention,
+    FromNode, FromVoter, GrantChange, GrantFrame, NotLeading, Push, Registered, Renewal,
+    RenewalAnswer, RenewalOutcome, Replica, Retention,
 };
 use tempfile::TempDir;
 use tokio::io::AsyncReadExt;
@@ -29,7 +30,7 @@ fn at(index: u64) -> MetadataPoint {
 
 fn grant(index: u32, term: u64, storage_id: u128) -> GrantFrame {
     GrantFrame {
-        partition: PartitionKey { stream: 5, index },
+        partition: PartitionId::new(5, index),
         stream_name: "orders".to_owned(),
         epoch: term << 32 | 1,
         replicas: vec![Replica { node: 1, storage_id }],

@@ -36,6 +36,8 @@ const SET_BYTES_MIN: usize = 5;
 
 /// How a partition behaves while the metadata role has no majority. See `docs/PROTOCOL.md`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(rename_all = "kebab-case"))]
 pub enum Policy {
     /// The owner serves only until its lease expires.
     FailClosed,
@@ -44,6 +46,28 @@ pub enum Policy {
     ServeSettled,
     /// A pre-approved successor may elect itself as the new owner.
     SelfElect,
+}
+
+impl Policy {
+    /// Returns the policy of a stream that names none: `self-elect` if the replicas can elect an
+    /// owner without any one of them, and otherwise `serve-settled`.
+    #[must_use]
+    pub fn default_for(replicas: u8, ack_quorum: u8) -> Policy {
+        if Policy::SelfElect.is_possible_with(replicas, ack_quorum) {
+            Policy::SelfElect
+        } else {
+            Policy::ServeSettled
+        }
+    }
+
+    /// Returns whether such a replica set can have this policy. `self-elect` needs both an ack
+    /// quorum and a seal quorum to remain after one replica is lost (`PROTOCOL.md` 24).
+    #[must_use]
+    pub fn is_possible_with(self, replicas: u8, ack_quorum: u8) -> bool {
+        let (replicas, ack_quorum) = (u16::from(replicas), u16::from(ack_quorum));
+        let seal_quorum = (replicas + 1).saturating_sub(ack_quorum);
+        self != Policy::SelfElect || ack_quorum.max(seal_quorum) < replicas
+    }
 }
 
 /// A member of a replica set: a node together with its storage id.

@@ -192,6 +192,7 @@ impl fmt::Debug for Epoch {
 
 /// The id of a stream: a UUID as an integer. It is never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct StreamId(pub u128);
 
 impl fmt::Display for StreamId {
@@ -237,6 +238,7 @@ pub struct BootId(pub u128);
 
 /// The index of a partition in its stream, starting at 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct PartitionIndex(pub u32);
 
 impl fmt::Display for PartitionIndex {
@@ -247,11 +249,20 @@ impl fmt::Display for PartitionIndex {
 
 /// The id of a partition. Unlike a [`PartitionName`], it is never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct PartitionId {
     /// The stream's id.
     pub stream: StreamId,
     /// The partition's index in the stream.
     pub index: PartitionIndex,
+}
+
+impl PartitionId {
+    /// Returns the id of partition `index` of the stream whose id is `stream`.
+    #[must_use]
+    pub const fn new(stream: u128, index: u32) -> PartitionId {
+        PartitionId { stream: StreamId(stream), index: PartitionIndex(index) }
+    }
 }
 
 impl fmt::Display for PartitionId {

@@ -1,12 +1,12 @@
 //! One call of the data client across all its attempts: routing, deadlines and retries.
 
+use palisade_engine::id::PartitionId;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use palisade_sidecar_metadata::wire::data::{DataError, Request};
 use palisade_sidecar_metadata::wire::hello::HelloRefusal;
-use palisade_sidecar_metadata::wire::session::PartitionKey;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::connection::{Answer, Submitted};
@@ -58,7 +58,7 @@ impl Call<'_> {
     /// of its encoding.
     pub(super) async fn send(
         &mut self,
-        make: impl Fn(PartitionKey) -> Request,
+        make: impl Fn(PartitionId) -> Request,
         payload: Bytes,
     ) -> Result<Submitted, ClientError> {
         loop {
@@ -78,7 +78,7 @@ impl Call<'_> {
 
     async fn try_send(
         &self,
-        make: impl Fn(PartitionKey) -> Request,
+        make: impl Fn(PartitionId) -> Request,
         payload: Bytes,
     ) -> Result<Submitted, ClientError> {
         let owner = match self.nodes.owner(self.stream, self.partition) {

@@ -333,7 +333,7 @@ async fn expired_lease_without_a_majority_is_retried_until_the_deadline() {
             _ => None,
         },
         Request::Append(append)
-            if append.partition.index == 0 && refusals.fetch_add(1, Ordering::Relaxed) >= 5 =>
+            if append.partition.index.0 == 0 && refusals.fetch_add(1, Ordering::Relaxed) >= 5 =>
         {
             Some(appended(5))
         }
@@ -443,7 +443,7 @@ async fn a_stream_that_took_the_name_of_a_deleted_one_is_not_written_to() {
             }
             _ => None,
         },
-        (_, Request::Append(request)) if request.partition.stream == 8 => {
+        (_, Request::Append(request)) if request.partition.stream.0 == 8 => {
             counted.fetch_add(1, Ordering::Relaxed);
             Some(appended(0))
         }
@@ -514,7 +514,7 @@ async fn repairable_corruption_is_retried_and_other_corruption_fails_at_once() {
     let _node = node.serve(move |_, request| match request {
         Request::Owners { .. } => Some(owned_by(&address, 1)),
         Request::Read { request: read, .. } => {
-            let partition = read.partition.index;
+            let partition = read.partition.index.0;
             match (partition, counted[partition as usize].fetch_add(1, Ordering::Relaxed)) {
                 (0, 3..) => Some(nothing_read()),
                 (0 | 1, _) => corrupt(true),

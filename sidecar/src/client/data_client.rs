@@ -1,5 +1,6 @@
 //! `DataClient`, which routes appends and reads to the owners of partitions.
 
+use palisade_engine::id::PartitionId;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use palisade_sidecar_metadata::wire::data::{
 };
 use palisade_sidecar_metadata::wire::reads::{Bounds, Guarantee, Origin};
 use palisade_sidecar_metadata::wire::records::{ReceivedBatch, RecordBatch};
-use palisade_sidecar_metadata::wire::session::{PartitionKey, StreamOwners};
+use palisade_sidecar_metadata::wire::session::StreamOwners;
 use palisade_sidecar_metadata::wire::transactions::{Claim, ParticipantCall, TransactionRequest};
 use tokio::time::Instant;
 
@@ -604,7 +605,7 @@ impl DataClient {
 
     fn append_request(
         &self,
-        partition: PartitionKey,
+        partition: PartitionId,
         batch: &RecordBatch,
         options: AppendOptions,
     ) -> Request {
@@ -656,11 +657,11 @@ impl DataClient {
         &self,
         stream: &str,
         index: u32,
-        make: impl Fn(PartitionKey) -> Request,
+        make: impl Fn(PartitionId) -> Request,
         wait: Duration,
     ) -> Result<Answer, ClientError> {
         if let Some(replicas) = &self.stale {
-            let key = PartitionKey { stream: Box::pin(self.known_stream_id(stream)).await?, index };
+            let key = PartitionId::new(Box::pin(self.known_stream_id(stream)).await?, index);
             match Box::pin(replicas.ask(&self.nodes, key, make(key), wait)).await {
                 Some((Response::Failed(error), _)) => return Err(error.into()),
                 Some(answer) => return Ok(answer),
@@ -675,7 +676,7 @@ impl DataClient {
         &self,
         stream: &str,
         partition: u32,
-        make: impl Fn(PartitionKey) -> Request,
+        make: impl Fn(PartitionId) -> Request,
         wait: Duration,
     ) -> Result<Answer, ClientError> {
         self.ask_with(stream, partition, make, Bytes::new(), wait).await
@@ -686,7 +687,7 @@ impl DataClient {
         &self,
         stream: &str,
         partition: u32,
-        make: impl Fn(PartitionKey) -> Request,
+        make: impl Fn(PartitionId) -> Request,
         payload: Bytes,
         wait: Duration,
     ) -> Result<Answer, ClientError> {

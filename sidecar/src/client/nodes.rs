@@ -7,13 +7,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use palisade_engine::id::{PartitionId, PartitionIndex, StreamId};
+use palisade_engine::id::PartitionId;
 use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::security::Credentials;
 use palisade_sidecar_metadata::wire::WireError;
 use palisade_sidecar_metadata::wire::data::{DataError, Request, Response};
 use palisade_sidecar_metadata::wire::hello::Hello;
-use palisade_sidecar_metadata::wire::session::{PartitionKey, StreamOwners};
+use palisade_sidecar_metadata::wire::session::StreamOwners;
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 use tokio::time::timeout;
 
@@ -73,7 +73,7 @@ struct Known {
 /// The last known owner of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct KnownOwner {
-    pub(super) key: PartitionKey,
+    pub(super) key: PartitionId,
     pub(super) epoch: u64,
     pub(super) address: String,
 }
@@ -127,7 +127,7 @@ impl Nodes {
         let known = lock(&self.known);
         let known = known.streams.get(stream)?;
         let owner = known.owner(partition)?;
-        let key = PartitionKey { stream: known.stream, index: partition };
+        let key = PartitionId::new(known.stream, partition);
         Some(KnownOwner { key, epoch: owner.epoch, address: owner.address.clone() })
     }
 
@@ -146,7 +146,7 @@ impl Nodes {
     pub(super) async fn connection(
         &self,
         address: &str,
-        key: PartitionKey,
+        key: PartitionId,
     ) -> Result<Arc<Connection>, ClientError> {
         self.numbered_connection(address, key, 0).await
     }
@@ -156,7 +156,7 @@ impl Nodes {
     pub(super) async fn long_poll_connection(
         &self,
         address: &str,
-        key: PartitionKey,
+        key: PartitionId,
     ) -> Result<(Arc<Connection>, Option<OwnedSemaphorePermit>), ClientError> {
         for connection_number in 1..LONG_POLL_CONNECTIONS_MAX {
             let connection = self.numbered_connection(address, key, connection_number).await?;
@@ -172,7 +172,7 @@ impl Nodes {
     async fn numbered_connection(
         &self,
         address: &str,
-        key: PartitionKey,
+        key: PartitionId,
         connection_number: u32,
     ) -> Result<Arc<Connection>, ClientError> {
         let (shard, shared) = self.connecting(address, key, connection_number);
@@ -190,7 +190,7 @@ impl Nodes {
     fn connecting(
         &self,
         address: &str,
-        key: PartitionKey,
+        key: PartitionId,
         connection_number: u32,
     ) -> (u32, Arc<Connecting>) {
         let mut connections = lock(&self.connections);
@@ -198,8 +198,7 @@ impl Nodes {
             Some(node) => node,
             None => connections.entry(address.to_owned()).or_default(),
         };
-        let id = PartitionId { stream: StreamId(key.stream), index: PartitionIndex(key.index) };
-        let shard = palisade_engine::shard_of(&id, node.shards.max(1) as usize).0;
+        let shard = palisade_engine::shard_of(&key, node.shards.max(1) as usize).0;
         let shard = u32::try_from(shard).expect("below the number of shards");
         (shard, node.by_number.entry((shard, connection_number)).or_default().clone())
     }
@@ -326,7 +325,7 @@ impl Nodes {
     ) -> BoxFuture<'a, Result<StreamOwners, ClientError>> {
         Box::pin(async move {
             // This key belongs to the first shard.
-            let connection = self.connection(address, PartitionKey { stream: 0, index: 0 }).await?;
+            let connection = self.connection(address, PartitionId::new(0, 0)).await?;
             let request = Request::Owners { stream: stream.to_owned() };
             let submitted = connection.submit(&request, Bytes::new(), None).await;
             let mut submitted = submitted.ok_or_else(closed)?;

@@ -124,7 +124,7 @@ impl PartitionReader {
             let nodes = self.client.owners_to_read()?;
             let owner = nodes
                 .owner(&self.stream, self.partition)
-                .filter(|it| it.key.stream == self.stream_id)?;
+                .filter(|it| it.key.stream.0 == self.stream_id)?;
             *joined = Some((group.join(nodes, owner, start), start));
         }
         let (results, at) = joined.as_mut()?;

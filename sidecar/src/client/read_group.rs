@@ -3,6 +3,7 @@
 //! It handles only the ordinary case. After any error, a reader falls back to a read of its own,
 //! which finds the cause and the new owner.
 
+use palisade_engine::id::PartitionId;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -12,7 +13,6 @@ use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::wire::data::{Request, Response};
 use palisade_sidecar_metadata::wire::reads::{SharedPart, SharedRead, SharedStart};
 use palisade_sidecar_metadata::wire::records::ReceivedBatch;
-use palisade_sidecar_metadata::wire::session::PartitionKey;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::timeout;
 
@@ -67,7 +67,7 @@ impl ReadGroup {
     ) -> mpsc::UnboundedReceiver<Unread> {
         let mut feeds = self.feeds.lock().unwrap_or_else(PoisonError::into_inner);
         feeds.retain(|_, feed| !feed.is_closed());
-        let feed = feeds.entry((owner.address.clone(), owner.key.stream)).or_insert_with(|| {
+        let feed = feeds.entry((owner.address.clone(), owner.key.stream.0)).or_insert_with(|| {
             let (feed, joins) = mpsc::unbounded_channel();
             let unread = Arc::new(Semaphore::new(UNREAD_BYTES_MAX as usize));
             let node = NodeFeed {
@@ -83,14 +83,14 @@ impl ReadGroup {
         });
         let (reader, results) = mpsc::unbounded_channel();
         // If the feed has just ended, so do the results.
-        drop(feed.send(Join { index: owner.key.index, start, reader }));
+        drop(feed.send(Join { index: owner.key.index.0, start, reader }));
         results
     }
 }
 
 /// The subscription on one node.
 struct NodeFeed {
-    partition: PartitionKey,
+    partition: PartitionId,
     joins: mpsc::UnboundedReceiver<Join>,
     readers: HashMap<u32, mpsc::UnboundedSender<Unread>>,
     changes: HashMap<u32, Option<SharedStart>>,

@@ -1,5 +1,6 @@
 //! Chooses the replica that serves a partition's stale reads, and sends them to it.
 
+use palisade_engine::id::PartitionId;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -7,7 +8,6 @@ use bytes::Bytes;
 use futures_util::stream::{self, StreamExt};
 use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::wire::data::{DataError, Request, Response};
-use palisade_sidecar_metadata::wire::session::PartitionKey;
 use tokio::time::timeout;
 
 use super::connection::Answer;
@@ -21,7 +21,7 @@ const CHOICES_MAX: usize = 100_000;
 
 /// The address of the chosen replica of each partition.
 #[derive(Debug, Default)]
-pub(super) struct StaleReplicas(Mutex<HashMap<PartitionKey, String>>);
+pub(super) struct StaleReplicas(Mutex<HashMap<PartitionId, String>>);
 
 impl StaleReplicas {
     /// Returns the chosen replica's answer, or `None` if no replica could give one. A query for the
@@ -29,7 +29,7 @@ impl StaleReplicas {
     pub(super) async fn ask(
         &self,
         nodes: &Nodes,
-        key: PartitionKey,
+        key: PartitionId,
         request: Request,
         wait: Duration,
     ) -> Option<Answer> {
@@ -48,12 +48,12 @@ impl StaleReplicas {
         Some(answer)
     }
 
-    fn choices(&self) -> MutexGuard<'_, HashMap<PartitionKey, String>> {
+    fn choices(&self) -> MutexGuard<'_, HashMap<PartitionId, String>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-async fn most_advanced(nodes: &Nodes, partition: PartitionKey) -> Option<String> {
+async fn most_advanced(nodes: &Nodes, partition: PartitionId) -> Option<String> {
     let ask = |address: String| async move {
         let query = Request::Bounds { partition, is_stale: true };
         let answer = ask_at(nodes, &address, partition, query, nodes.config.connect_wait).await?;
@@ -70,7 +70,7 @@ async fn most_advanced(nodes: &Nodes, partition: PartitionKey) -> Option<String>
 async fn ask_at(
     nodes: &Nodes,
     address: &str,
-    key: PartitionKey,
+    key: PartitionId,
     request: Request,
     within: Duration,
 ) -> Option<Answer> {

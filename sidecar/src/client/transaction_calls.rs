@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use palisade_engine::id::PartitionId;
 use palisade_engine::transactions::{Decision, Session, TransactionId};
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::state::{StreamRole, TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM};
 use palisade_sidecar_metadata::wire::data::{DataError, Request, Response};
-use palisade_sidecar_metadata::wire::session::PartitionKey;
 use palisade_sidecar_metadata::wire::transactions::{
     Claim, CoordinatorCall, Ended, Fate, JoinedPartition, LISTED_MAX, ParticipantCall,
     TransactionRequest, TransactionResponse, TransactionSummary,
@@ -138,12 +138,12 @@ impl TransactionCalls {
     pub async fn end_in(
         &self,
         stream: &str,
-        key: PartitionKey,
+        key: PartitionId,
         id: TransactionId,
         decision: Decision,
     ) -> Result<(), ClientError> {
         let end = move |_| TransactionRequest::Participant(key, ParticipantCall::end(id, decision));
-        self.ask(stream, key.index, end).await.map(drop)
+        self.ask(stream, key.index.0, end).await.map(drop)
     }
 
     pub(super) async fn pending(
@@ -251,8 +251,7 @@ impl TransactionCalls {
     async fn create_coordinators(&self) -> Result<(), ClientError> {
         let nodes = self.0.nodes();
         let ask = async |address: String| {
-            let connection =
-                nodes.connection(&address, PartitionKey { stream: 0, index: 0 }).await?;
+            let connection = nodes.connection(&address, PartitionId::new(0, 0)).await?;
             let request = Request::Transaction(Box::new(TransactionRequest::CreateCoordinators));
             let submitted = connection.submit(&request, Bytes::new(), None).await;
             let mut submitted = submitted.ok_or_else(closed)?;
@@ -292,7 +291,7 @@ impl TransactionCalls {
         &self,
         stream: &str,
         partition: u32,
-        make: impl Fn(PartitionKey) -> TransactionRequest + Send + Sync,
+        make: impl Fn(PartitionId) -> TransactionRequest + Send + Sync,
     ) -> Result<TransactionResponse, ClientError> {
         self.ask_boxed(stream, partition, &make).await
     }
@@ -302,7 +301,7 @@ impl TransactionCalls {
         &'a self,
         stream: &'a str,
         partition: u32,
-        make: &'a (dyn Fn(PartitionKey) -> TransactionRequest + Send + Sync),
+        make: &'a (dyn Fn(PartitionId) -> TransactionRequest + Send + Sync),
     ) -> BoxFuture<'a, Result<TransactionResponse, ClientError>> {
         Box::pin(async move {
             let make = |key| Request::Transaction(Box::new(make(key)));

@@ -7,10 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use palisade_engine::LogBounds;
+use palisade_engine::id::PartitionId;
 use palisade_engine::transfer::{Exported, Held, split};
 use palisade_sidecar_metadata::wire::data::{Request, Response};
 use palisade_sidecar_metadata::wire::reads::{CutAnswer, Transfer};
-use palisade_sidecar_metadata::wire::session::PartitionKey;
 
 use super::connection::Answer;
 use super::data_client::{bounds_of, unexpected};
@@ -80,8 +80,8 @@ impl TransferClient {
         transfer: Transfer,
         payload: Bytes,
     ) -> BoxFuture<'_, Result<Answer, ClientError>> {
-        let make = move |mut partition: PartitionKey| {
-            partition.stream = self.stream_id;
+        let make = move |mut partition: PartitionId| {
+            partition.stream.0 = self.stream_id;
             Request::Transfer { partition, transfer }
         };
         Box::pin(self.client.ask_with(&self.stream, self.partition, make, payload, Duration::ZERO))

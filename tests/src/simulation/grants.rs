@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use palisade_engine::cluster::{
-    Descriptor, Grant, LogPoint, Member, Policy, PromiseRequest, Promised, ReplicaSet,
+    Descriptor, Grant, LogPoint, Member, PromiseRequest, Promised, ReplicaSet,
 };
 use palisade_engine::id::{NodeId, PartitionIndex, StorageId, StreamId, StreamName};
 use palisade_engine::{
@@ -27,7 +27,7 @@ pub(super) fn grant_of(view: &GrantView, point: (u64, u64)) -> Grant {
         partition: id_of(view.partition),
         epoch: Epoch::from_packed(view.epoch.packed()),
         descriptor: descriptor_of(view),
-        policy: policy_of(view.policy),
+        policy: view.policy,
         start: view.start.map(start),
         lineage: point.0,
         index: point.1,
@@ -40,7 +40,7 @@ fn descriptor_of(view: &GrantView) -> Descriptor {
         term: descriptor.term,
         set: set_of(&descriptor.replica_set, descriptor.ack_quorum),
         seal_sets: descriptor.seal_sets.iter().map(|(set, w)| set_of(set, *w)).collect(),
-        policy: policy_of(view.policy),
+        policy: view.policy,
         loss_generation: u64::from(descriptor.loss_generation),
         successors: descriptor.successors.iter().map(|node| node_of(*node)).collect(),
     }
@@ -127,15 +127,6 @@ pub(super) fn id_of(id: state::PartitionId) -> PartitionId {
 /// The metadata's id of a partition.
 pub(super) fn listed(id: PartitionId) -> state::PartitionId {
     state::PartitionId { stream: Uuid::from_u128(id.stream.0), index: id.index.0 }
-}
-
-/// Converts a policy to the engine's type.
-pub(super) fn policy_of(policy: state::Policy) -> Policy {
-    match policy {
-        state::Policy::FailClosed => Policy::FailClosed,
-        state::Policy::ServeSettled => Policy::ServeSettled,
-        state::Policy::SelfElect => Policy::SelfElect,
-    }
 }
 
 fn set_of(set: &[(state::NodeId, state::StorageId)], ack_quorum: u8) -> ReplicaSet {

@@ -191,7 +191,6 @@ impl Cluster {
             let id = grants::id_of(state::PartitionId { stream, index: partition });
             let number =
                 u32::try_from(self.logs.borrow().len()).expect("the partition count fits in a u32");
-            let policy = grants::policy_of(policy);
             let known = KnownLog { log: Log(number), policy, is_replicated: replicas > 1 };
             self.logs.borrow_mut().insert(id, known);
             self.note(Event::Created { log: known.log, index, policy });

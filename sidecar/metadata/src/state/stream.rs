@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::fmt;
 
+pub use palisade_engine::cluster::Policy;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -23,19 +24,6 @@ pub enum StreamKind {
     Log,
     /// Each record goes to one consumer at a time, until it is acknowledged.
     Queue,
-}
-
-/// The behaviour of a partition while the voters have no majority (`docs/PROTOCOL.md`).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Policy {
-    /// The owner stops when its lease expires.
-    FailClosed,
-    /// The owner continues to serve. This is the default with one or two replicas.
-    ServeSettled,
-    /// The owner continues to serve, and a successor may elect itself if the owner fails. This is
-    /// the default with three or more replicas.
-    SelfElect,
 }
 
 /// The segment size and retention of a stream.

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use palisade_engine::id::PartitionId;
 use palisade_engine::queue::{Receipt, Settlement};
 use serde::{Deserialize, Serialize};
 
-use super::session::PartitionKey;
 use crate::millis::millis;
 use crate::state::QueueConfig;
 
@@ -19,7 +19,7 @@ pub(crate) type ReceiptBytes = [u8; Receipt::BYTES];
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "internal to the sidecar")]
 pub struct ConsumerRequest {
-    pub partition: PartitionKey,
+    pub partition: PartitionId,
     pub call: ConsumerCall,
 }
 

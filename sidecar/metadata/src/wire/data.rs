@@ -10,13 +10,14 @@
 //! [`Request::WatchNodes`] and [`Response::Nodes`] have only the version, the tag and the fields.
 
 use bytes::{Buf, Bytes};
+use palisade_engine::id::PartitionId;
 use serde::{Deserialize, Serialize};
 
 use super::codec::{UNNUMBERED_VERSION, write_fields};
 use super::consumers::{ConsumerCall, ConsumerRequest, ConsumerResponse};
 use super::hello::{Hello, HelloAnswer};
 use super::reads::{Bounds, CutAnswer, Guarantee, Origin, SharedPart, SharedRead, Transfer};
-use super::session::{MetadataPoint, PartitionKey, StreamOwners};
+use super::session::{MetadataPoint, StreamOwners};
 use super::transactions::{
     CoordinatorCall, ParticipantCall, TransactionRequest, TransactionResponse,
 };
@@ -137,7 +138,7 @@ pub enum Request {
     ReadShared(SharedRead),
     /// Asks for a log's bounds. Any replica answers a stale request.
     Bounds {
-        partition: PartitionKey,
+        partition: PartitionId,
         is_stale: bool,
     },
     /// A call on a queue or on consumer groups.
@@ -148,7 +149,7 @@ pub enum Request {
         request: ConsumerRequest,
     },
     Transfer {
-        partition: PartitionKey,
+        partition: PartitionId,
         transfer: Transfer,
     },
     /// It is boxed, so that other requests stay small.
@@ -189,7 +190,7 @@ impl Request {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppendRequest {
     /// The partition.
-    pub partition: PartitionKey,
+    pub partition: PartitionId,
     /// The number of records in the payload.
     pub records: u32,
     /// The CRC-32 of the payload, computed by the client.
@@ -235,7 +236,7 @@ pub enum Durability {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReadRequest {
     /// The partition.
-    pub partition: PartitionKey,
+    pub partition: PartitionId,
     /// The first offset to read. The first batch may start below it.
     pub from: u64,
     /// The approximate size limit. At least one batch is returned, if there is one.

@@ -3,12 +3,13 @@
 //! A stream's partitions go round its nodes, so every nth one has the same owner, term and
 //! replicas. Such partitions share one frame, which takes about 200 bytes.
 
+use palisade_engine::id::PartitionId;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::WireError;
 use super::session::{
-    GRANTS_PER_PUSH_MAX, GrantChange, GrantFrame, MetadataPoint, PartitionKey, Push, Revocation,
+    GRANTS_PER_PUSH_MAX, GrantChange, GrantFrame, MetadataPoint, Push, Revocation,
 };
 
 /// How many of the latest ranges a frame is compared with.
@@ -67,7 +68,7 @@ impl GrantRange {
     /// Adds `frame` if it continues the range, and returns whether it does.
     fn extend(&mut self, frame: &GrantFrame) -> bool {
         let index = frame.partition.index;
-        let Some(distance @ 1..) = index.checked_sub(self.first.partition.index) else {
+        let Some(distance @ 1..) = index.0.checked_sub(self.first.partition.index.0) else {
             return false;
         };
         let step = if self.copies == 0 { distance } else { self.step };
@@ -119,11 +120,11 @@ impl GrantRanges {
         }
         let mut frames = Vec::with_capacity(count);
         for GrantRange { first, step, copies } in self.0 {
-            let mut index = first.partition.index;
+            let mut index = first.partition.index.0;
             for _ in 0..copies {
                 let next = index.checked_add(step).filter(|next| *next > index);
                 index = next.ok_or(WireError::Unexpected { expected: "rising indexes" })?;
-                let partition = PartitionKey { index, ..first.partition };
+                let partition = PartitionId::new(first.partition.stream.0, index);
                 frames.push(GrantFrame { partition, ..first.clone() });
             }
             frames.push(first);
@@ -138,11 +139,12 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::wire::session::{Policy, Retention};
+    use crate::state::Policy;
+    use crate::wire::session::Retention;
 
     fn frame(stream: u128, index: u32, epoch: u64) -> GrantFrame {
         GrantFrame {
-            partition: PartitionKey { stream, index },
+            partition: PartitionId::new(stream, index),
             stream_name: "orders".to_owned(),
             epoch,
             replicas: Vec::new(),

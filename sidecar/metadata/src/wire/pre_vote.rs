@@ -1,9 +1,8 @@
 //! The messages with which a successor asks another node whether it also misses an owner
 //! (`PROTOCOL.md` 22). They have a connection to the data port of their own.
 
+use palisade_engine::id::PartitionId;
 use serde::{Deserialize, Serialize};
-
-use super::session::PartitionKey;
 
 /// The most partitions in one list.
 pub const PARTITIONS_MAX: usize = 1 << 17;
@@ -22,7 +21,7 @@ pub struct PreVoteAccepted;
 
 /// The partitions in which the successor wants to stand.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Questions(pub Vec<PartitionKey>);
+pub struct Questions(pub Vec<PartitionId>);
 
 /// For each of the [`Questions`], whether the node consents to an election.
 #[derive(Clone, Debug, Serialize, Deserialize)]

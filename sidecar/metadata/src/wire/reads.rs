@@ -5,12 +5,12 @@
 use std::collections::BTreeSet;
 
 use palisade_engine::groups::CommitOrder;
+use palisade_engine::id::PartitionId;
 use palisade_engine::{Epoch, LogBounds, Offset};
 use palisade_engine_format::EpochStart;
 use serde::{Deserialize, Serialize};
 
 use super::data::{ReadAnswer, Watermarks};
-use super::session::PartitionKey;
 
 /// The most epochs in one response, which keeps it below the limit of a head. Older epochs are left
 /// out, as if they had been trimmed.
@@ -66,7 +66,7 @@ impl Origin {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SharedRead {
     /// Any partition of the stream that the node has.
-    pub partition: PartitionKey,
+    pub partition: PartitionId,
     /// For each partition's index, where to read it from now on, if at all.
     pub changes: Vec<(u32, Option<SharedStart>)>,
     pub wait_ms: u32,
@@ -154,7 +154,7 @@ mod tests {
 
     #[test]
     fn transfers_keep_their_bytes() {
-        let partition = PartitionKey { stream: 7, index: 3 };
+        let partition = PartitionId::new(7, 3);
         let bytes = |transfer| encode(&Request::Transfer { partition, transfer });
 
         assert_eq!(bytes(Transfer::ExportRaw { from: 5, bytes_max: 6 }), [14, 4, 7, 3, 2, 5, 6]);

@@ -6,25 +6,17 @@
 
 pub mod health;
 
+use palisade_engine::id::PartitionId;
 use serde::{Deserialize, Serialize};
 
 use super::grant_ranges::GrantRanges;
 pub use crate::state::position::MetadataPoint;
-use crate::state::{CompactionConfig, DirectoryHistory, Inventory, ReplicaFault, Stamp};
+use crate::state::{CompactionConfig, DirectoryHistory, Inventory, Policy, ReplicaFault, Stamp};
 use crate::status::NodeLoad;
 
 /// The maximum number of grants in one push. A larger set is split into pushes with the same
 /// metadata position.
 pub const GRANTS_PER_PUSH_MAX: usize = 8_192;
-
-/// A partition, identified by ids that are never reused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct PartitionKey {
-    /// The stream's uuid.
-    pub stream: u128,
-    /// The partition's index in the stream.
-    pub index: u32,
-}
 
 /// A message from a node on the control connection.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -54,7 +46,7 @@ pub enum FromNode {
     Copies(Vec<CopiesReport>),
     /// Partitions that the node stores but does not own. The voter replies with those whose replica
     /// sets no longer include the node.
-    HasCopies(Vec<PartitionKey>),
+    HasCopies(Vec<PartitionId>),
     /// All offline replicas on the node. It is sent after the replicas are opened, and on every
     /// change.
     Failed(Vec<FailedCopy>),
@@ -87,7 +79,7 @@ pub struct Registration {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GrantReport {
     /// The partition.
-    pub partition: PartitionKey,
+    pub partition: PartitionId,
     /// The packed epoch that was granted.
     pub epoch: u64,
     /// The state of the grant.
@@ -98,7 +90,7 @@ pub struct GrantReport {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PromiseReport {
     /// The partition.
-    pub partition: PartitionKey,
+    pub partition: PartitionId,
     /// The packed epoch that was requested.
     pub epoch: u64,
     /// The answer.
@@ -131,7 +123,7 @@ pub enum PromiseOutcome {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailedCopy {
     /// The partition.
-    pub partition: PartitionKey,
+    pub partition: PartitionId,
     /// The cause.
     pub fault: ReplicaFault,
 }
@@ -140,7 +132,7 @@ pub struct FailedCopy {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CopiesReport {
     /// The partition.
-    pub partition: PartitionKey,
+    pub partition: PartitionId,
     /// The owner's packed epoch.
     pub epoch: u64,
     /// The nodes whose replicas have caught up and receive new entries directly.
@@ -151,7 +143,7 @@ pub struct CopiesReport {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TermReport {
     /// The partition.
-    pub partition: PartitionKey,
+    pub partition: PartitionId,
     /// The storage id of the reporting replica.
     pub storage_id: u128,
     /// The highest packed epoch that was promised, or 0 if there is none.
@@ -246,7 +238,7 @@ pub enum FromVoter {
     Deleted(Vec<u128>),
     /// Asks which terms the node has promised, because the metadata may have lost some
     /// (`PROTOCOL.md` 27). It changes nothing.
-    Describe(Vec<PartitionKey>),
+    Describe(Vec<PartitionId>),
     /// The replicas from [`FromNode::HasCopies`] that no replica set includes, each with the term
     /// that excludes it. No other message makes a node drop a replica's records. The node keeps its
     /// promises.
@@ -359,7 +351,7 @@ pub enum GrantChange {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Revocation {
     /// The partition.
-    pub partition: PartitionKey,
+    pub partition: PartitionId,
     /// The packed epoch that ended.
     pub epoch: u64,
 }
@@ -368,7 +360,7 @@ pub struct Revocation {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GrantFrame {
     /// The partition.
-    pub partition: PartitionKey,
+    pub partition: PartitionId,
     /// The stream's name.
     pub stream_name: String,
     /// The packed epoch.
@@ -409,17 +401,6 @@ pub struct SealSet {
     pub replicas: Vec<Replica>,
     /// The set's ack quorum.
     pub ack_quorum: u8,
-}
-
-/// The behaviour of a stream while the voters have no majority (`docs/PROTOCOL.md`).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Policy {
-    /// The owner serves until its lease expires.
-    FailClosed,
-    /// A settled owner continues to serve.
-    ServeSettled,
-    /// A successor may also elect itself.
-    SelfElect,
 }
 
 /// The retention of a stream. `None` means no limit.

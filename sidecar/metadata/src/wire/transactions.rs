@@ -3,6 +3,7 @@
 #![expect(missing_docs, reason = "internal to the sidecar")]
 
 use palisade_engine::Partition;
+use palisade_engine::id::PartitionId;
 use palisade_engine::transactions::coordinator::Joining;
 use palisade_engine::transactions::{Decision, Phase, Session, TransactionId, TransactionStatus};
 use serde::{Deserialize, Serialize};
@@ -10,7 +11,6 @@ use serde::{Deserialize, Serialize};
 use super::consumers::GroupCall;
 use super::data::AppendRequest;
 use super::reads::Origin;
-use super::session::PartitionKey;
 use crate::millis::millis;
 
 /// The most transactions in one response.
@@ -22,13 +22,13 @@ const NAMED_STREAMS_MAX: usize = 16;
 pub enum TransactionRequest {
     /// Has the voters create the stream of the coordinators. Any node serves this.
     CreateCoordinators,
-    Coordinator(PartitionKey, CoordinatorCall),
+    Coordinator(PartitionId, CoordinatorCall),
     /// The owner first has the coordinator add the partition to the claim's transaction.
     Append {
         claim: Claim,
         request: AppendRequest,
     },
-    Participant(PartitionKey, ParticipantCall),
+    Participant(PartitionId, ParticipantCall),
 }
 
 /// A call to the owner of a partition of the coordinators' stream.
@@ -105,7 +105,7 @@ pub enum WireJoining {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinedPartition {
-    pub key: PartitionKey,
+    pub key: PartitionId,
     pub stream: String,
 }
 
@@ -213,9 +213,7 @@ impl Claim {
 
 impl JoinedPartition {
     pub fn of(partition: &Partition) -> JoinedPartition {
-        let id = partition.id();
-        let key = PartitionKey { stream: id.stream.0, index: id.index.0 };
-        JoinedPartition { key, stream: partition.name().stream.to_string() }
+        JoinedPartition { key: partition.id(), stream: partition.name().stream.to_string() }
     }
 }
 

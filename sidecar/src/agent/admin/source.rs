@@ -12,10 +12,10 @@ use palisade_engine::status::PartitionStatus;
 use palisade_sidecar_metadata::host::HashSet;
 use palisade_sidecar_metadata::net::ports::Ports;
 use palisade_sidecar_metadata::security::Access;
+use palisade_sidecar_metadata::state::Policy;
 use palisade_sidecar_metadata::state::{Duty, Refusal, View};
 use palisade_sidecar_metadata::status::node::NodeStatus;
 use palisade_sidecar_metadata::status::{Consumers, Finding, QuorumStatus, partitions_of};
-use palisade_sidecar_metadata::wire::session::Policy;
 use tokio::time::Instant;
 
 use super::metrics;
@@ -25,7 +25,6 @@ use crate::admin::{
     AdminAnswer, AdminClient, AdminError, AdminSource, BoxFuture, ChangeRequest, ConfigureRequest,
     CreateQueueRequest, MetricsText, NodeEntry, Page, Readiness, Ready, StatusReport, UserRequest,
 };
-use crate::agent::assignments::apply::partition_id;
 use crate::agent::health;
 use crate::agent::lifecycle::Phase;
 use crate::agent::sync::lock;
@@ -247,7 +246,7 @@ impl NodeAdmin {
         let closed: HashSet<_> = {
             let inbox = self.node.assignments.inbox();
             let closed = inbox.held().filter(|grant| grant.policy == Policy::FailClosed);
-            closed.map(|grant| partition_id(grant.partition)).collect()
+            closed.map(|grant| grant.partition).collect()
         };
         able.iter().any(|partition| !closed.contains(&partition.id))
     }

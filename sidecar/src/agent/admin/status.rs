@@ -10,7 +10,6 @@ use palisade_sidecar_metadata::status::node::{
     LeaseStatus, NodePartition, NodeStatus, ShardCounters,
 };
 
-use crate::agent::assignments::apply::partition_id;
 use crate::agent::lifecycle::Phase;
 use crate::agent::wiring::Components;
 
@@ -78,7 +77,7 @@ fn lease_of(node: &Components) -> LeaseStatus {
 }
 
 fn granted_partitions(node: &Components) -> HashSet<PartitionId> {
-    node.assignments.inbox().held().map(|grant| partition_id(grant.partition)).collect()
+    node.assignments.inbox().held().map(|grant| grant.partition).collect()
 }
 
 fn partitions_of(node: &Components) -> Vec<NodePartition> {

@@ -9,20 +9,18 @@ use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
 use palisade_engine::cluster::{
-    Descriptor, Gate, Grant, GrantError, LogPoint, Member, Policy, PromiseError, ReplicaSet,
-    RetentionGate,
+    Descriptor, Gate, Grant, GrantError, LogPoint, Member, PromiseError, ReplicaSet, RetentionGate,
 };
 use palisade_engine::error::{ChangeError, CreateError};
 use palisade_engine::id::{
-    Epoch, NodeId, Offset, PartitionId, PartitionIndex, PartitionName, StorageId, StreamId,
-    StreamName,
+    Epoch, NodeId, Offset, PartitionId, PartitionName, StorageId, StreamName,
 };
 use palisade_engine::{
     Engine, Partition, PartitionSettings, PartitionSpec, RetentionLimits, Setting, transfer,
 };
 use palisade_sidecar_metadata::wire::session;
 use palisade_sidecar_metadata::wire::session::{
-    GrantFrame, GrantReport, GrantReportOutcome, MetadataPoint, PartitionKey, Revocation,
+    GrantFrame, GrantReport, GrantReportOutcome, MetadataPoint, Revocation,
 };
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -44,9 +42,9 @@ const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(150);
 #[derive(Debug)]
 pub(crate) enum Deferred {
     /// The grant was not sent to its shard.
-    Untried(PartitionKey),
+    Untried(PartitionId),
     /// The grant's shard is stalled, and may apply the grant when it resumes.
-    Unknown(PartitionKey),
+    Unknown(PartitionId),
 }
 
 /// Releases epochs concurrently, because each may have to drain and wait for its replicas. When
@@ -98,7 +96,7 @@ pub(crate) async fn apply_grants(
     let retention = RetentionGate::enable(&gate);
     for grant in &granted {
         let limits = settings_of(engine.config().settings, grant).retention;
-        retention.set(partition_id(grant.partition), limits);
+        retention.set(grant.partition, limits);
     }
     // A lease waits for revocations but not for grants, of which there may be thousands
     // (`docs/PROTOCOL.md#the-metadata-raft-group`).
@@ -106,16 +104,15 @@ pub(crate) async fn apply_grants(
     let taking = stream::iter(granted).map(|grant| {
         let gate = &gate;
         async move {
-            let partition = grant.partition;
-            let id = partition_id(grant.partition);
+            let id = grant.partition;
             let is_over = *is_over.borrow();
-            let is_deleted = assignments.deletions.is_deleted(partition.stream);
+            let is_deleted = assignments.deletions.is_deleted(id.stream.0);
             if is_over || is_deleted || is_stalled(gate, &id).await {
-                return Err(Deferred::Untried(partition));
+                return Err(Deferred::Untried(id));
             }
             let taken =
                 unless_stalled(gate, &id, apply_grant(assignments, engine, gate, grant, at)).await;
-            taken.ok_or(Deferred::Unknown(partition))
+            taken.ok_or(Deferred::Unknown(id))
         }
     });
     taking.buffer_unordered(GRANTS_IN_FLIGHT_MAX).collect().await
@@ -123,7 +120,7 @@ pub(crate) async fn apply_grants(
 
 /// Releases one epoch. When this resolves, the epoch no longer acknowledges appends.
 async fn revoke(gate: &Gate, revocation: Revocation) -> GrantReport {
-    let partition = partition_id(revocation.partition);
+    let partition = revocation.partition;
     let epoch = Epoch::from_packed(revocation.epoch);
     RetentionGate::enable(gate).clear(partition);
     let releasing = async {
@@ -201,7 +198,7 @@ async fn try_apply_grant(
     frame: &GrantFrame,
     at: MetadataPoint,
 ) -> Result<GrantReportOutcome, ApplyError> {
-    let id = partition_id(frame.partition);
+    let id = frame.partition;
     transfer::set_backdated(gate, id.stream, assignments.restoring.contains(id.stream.0));
     if let Some(partition) = engine.partition(&id) {
         if !is_stored(
@@ -221,7 +218,7 @@ async fn try_apply_grant(
             Err(error) => return Err(ApplyError::Create(error)),
         }
     }
-    let compaction = assignments.inbox().compaction(frame.partition.stream);
+    let compaction = assignments.inbox().compaction(frame.partition.stream.0);
     if let Some(config) = compaction
         && let Some(partition) = engine.partition(&id)
         && !is_stored(
@@ -266,7 +263,7 @@ async fn recreate_missing(
 /// Returns the partition's human-readable name.
 pub(crate) fn name_of(frame: &GrantFrame) -> Result<PartitionName, ApplyError> {
     let stream = StreamName::new(frame.stream_name.clone())?;
-    Ok(PartitionName { stream, index: PartitionIndex(frame.partition.index) })
+    Ok(PartitionName { stream, index: frame.partition.index })
 }
 
 /// Returns whether a change to a grant's settings was stored. If not, the
@@ -316,11 +313,7 @@ pub(crate) fn descriptor_of(frame: &GrantFrame) -> Result<Descriptor, ApplyError
             .iter()
             .map(|set| set_of(&set.replicas, set.ack_quorum))
             .collect::<Result<_, _>>()?,
-        policy: match frame.policy {
-            session::Policy::FailClosed => Policy::FailClosed,
-            session::Policy::ServeSettled => Policy::ServeSettled,
-            session::Policy::SelfElect => Policy::SelfElect,
-        },
+        policy: frame.policy,
         loss_generation: u64::from(frame.loss_generation),
         successors: successors.ok_or(ApplyError::Malformed("a successor without an id"))?,
     })
@@ -342,9 +335,4 @@ fn set_of(replicas: &[session::Replica], ack_quorum: u8) -> Result<ReplicaSet, A
         return Err(ApplyError::Malformed("an ack quorum outside its set"));
     }
     Ok(ReplicaSet { members, ack_quorum })
-}
-
-/// Converts a wire key to the engine's partition id.
-pub(crate) fn partition_id(key: PartitionKey) -> PartitionId {
-    PartitionId { stream: StreamId(key.stream), index: PartitionIndex(key.index) }
 }

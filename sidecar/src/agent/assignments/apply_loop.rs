@@ -9,9 +9,10 @@ use std::collections::BTreeSet;
 
 use palisade_engine::Engine;
 use palisade_engine::cluster::RetentionGate;
+use palisade_engine::id::PartitionId;
 use palisade_sidecar_metadata::wire::WireError;
 use palisade_sidecar_metadata::wire::session::{
-    FromNode, GrantFrame, GrantReport, GrantReportOutcome, PartitionKey, Push, Revocation, SealSet,
+    FromNode, GrantFrame, GrantReport, GrantReportOutcome, Push, Revocation, SealSet,
 };
 use tokio::sync::{mpsc, watch};
 
@@ -151,9 +152,9 @@ fn record_result(
 
 /// Has the next push offer a grant again. An unapplied grant is never revoked, so its retention
 /// limits must not stay behind.
-fn mark_unapplied(assignments: &Assignments, engine: &Engine, partition: PartitionKey) {
+fn mark_unapplied(assignments: &Assignments, engine: &Engine, partition: PartitionId) {
     assignments.mark_unapplied(partition);
-    RetentionGate::enable(&engine.gate()).clear(apply::partition_id(partition));
+    RetentionGate::enable(&engine.gate()).clear(partition);
 }
 
 /// Returns whether a seal set equals the grant's own replica set.
@@ -186,9 +187,7 @@ pub(crate) async fn release_all(
     let Some(engine) = context.engine() else { return Vec::new() };
     let owned = engine.partitions().into_iter().filter_map(|partition| {
         let epoch = partition.owned?.packed();
-        let id = partition.id;
-        let partition = PartitionKey { stream: id.stream.0, index: id.index.0 };
-        Some(Revocation { partition, epoch })
+        Some(Revocation { partition: partition.id, epoch })
     });
     let gate = engine.gate();
     let reports = apply::revoke_all(&gate, owned.collect()).await;

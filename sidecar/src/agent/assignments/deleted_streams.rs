@@ -55,7 +55,7 @@ pub(crate) async fn keep_asking(
 async fn ask(assignments: &Assignments, engine: &Engine, outbox: &mpsc::Sender<FromNode>) {
     let mut streams: BTreeSet<u128> = replicas(engine).map(|id| id.stream.0).collect();
     for grant in assignments.inbox().held() {
-        streams.remove(&grant.partition.stream);
+        streams.remove(&grant.partition.stream.0);
     }
     if !streams.is_empty() {
         // If this session has ended, the next one asks again.

@@ -6,7 +6,7 @@ use palisade_engine::status::ReplicaFault as EngineFault;
 use palisade_engine::{Engine, PartitionId};
 
 use palisade_sidecar_metadata::state::ReplicaFault;
-use palisade_sidecar_metadata::wire::session::{FailedCopy, FromNode, PartitionKey};
+use palisade_sidecar_metadata::wire::session::{FailedCopy, FromNode};
 use tokio::sync::mpsc;
 
 use super::state::Assignments;
@@ -56,5 +56,5 @@ fn wire_fault((id, fault): (PartitionId, EngineFault)) -> FailedCopy {
         // Any other fault also means that the replica has stopped.
         _ => ReplicaFault::Stopped,
     };
-    FailedCopy { partition: PartitionKey { stream: id.stream.0, index: id.index.0 }, fault }
+    FailedCopy { partition: id, fault }
 }

@@ -4,11 +4,12 @@
 //! point is not older than the last one applied, whichever voter sent it. Older pushes are dropped
 //! and counted (I8).
 
+use palisade_engine::id::PartitionId;
 use std::collections::{BTreeMap, BTreeSet};
 
 use palisade_sidecar_metadata::state::CompactionConfig;
 use palisade_sidecar_metadata::wire::session::{
-    GrantChange, GrantFrame, MetadataPoint, PartitionKey, Push, Revocation,
+    GrantChange, GrantFrame, MetadataPoint, Push, Revocation,
 };
 
 /// The node's grants, both as announced in this session and as passed on to the engine.
@@ -19,19 +20,19 @@ pub(crate) struct PushInbox {
     /// The grants announced in this session. Complete after a push without `more`.
     announced: Announced,
     /// The grants that have been passed on to the engine.
-    held: BTreeMap<PartitionKey, GrantFrame>,
+    held: BTreeMap<PartitionId, GrantFrame>,
     /// The grants that the last effect replaced.
-    previous: BTreeMap<PartitionKey, GrantFrame>,
+    previous: BTreeMap<PartitionId, GrantFrame>,
     /// Grants that failed or have an unknown result. They are offered again even if they are in
     /// `held`.
-    to_retry: BTreeSet<PartitionKey>,
+    to_retry: BTreeSet<PartitionId>,
     /// The newest settings of the compacted streams that this node has had grants of.
     compactions: BTreeMap<u128, (MetadataPoint, CompactionConfig)>,
 }
 
 #[derive(Debug, Default)]
 struct Announced {
-    grants: BTreeMap<PartitionKey, GrantFrame>,
+    grants: BTreeMap<PartitionId, GrantFrame>,
     changed: Changed,
     is_started: bool,
     is_within_full: bool,
@@ -45,7 +46,7 @@ enum Changed {
     #[default]
     All,
     /// Only these partitions.
-    Some(BTreeSet<PartitionKey>),
+    Some(BTreeSet<PartitionId>),
 }
 
 /// The changes of one push. Apply the revocations first, then the grants.
@@ -102,18 +103,18 @@ impl PushInbox {
     }
 
     /// Returns the number of replicas in a partition's held grant.
-    pub(crate) fn replica_count(&self, partition: PartitionKey) -> Option<usize> {
+    pub(crate) fn replica_count(&self, partition: PartitionId) -> Option<usize> {
         self.held.get(&partition).map(|grant| grant.replicas.len())
     }
 
     /// Returns the epoch in which a partition is granted.
-    pub(crate) fn epoch_of(&self, partition: PartitionKey) -> Option<u64> {
+    pub(crate) fn epoch_of(&self, partition: PartitionId) -> Option<u64> {
         self.held.get(&partition).map(|grant| grant.epoch)
     }
 
     /// Records that a grant was not applied, so the next push offers it again. The previous grant
     /// is still held, and may have to be revoked.
-    pub(crate) fn mark_unapplied(&mut self, partition: PartitionKey) {
+    pub(crate) fn mark_unapplied(&mut self, partition: PartitionId) {
         match self.previous.remove(&partition) {
             Some(previous) => drop(self.held.insert(partition, previous)),
             None => drop(self.held.remove(&partition)),
@@ -123,7 +124,7 @@ impl PushInbox {
 
     /// Records that a grant may or may not have been applied. The next push offers it again or
     /// revokes it.
-    pub(crate) fn mark_unknown(&mut self, partition: PartitionKey) {
+    pub(crate) fn mark_unknown(&mut self, partition: PartitionId) {
         self.to_retry.insert(partition);
         self.announced.changed.add([partition]);
     }
@@ -142,8 +143,8 @@ impl PushInbox {
         {
             return;
         }
-        let held = self.held.range(PartitionKey { stream, index: 0 }..).map(|(key, _)| *key);
-        for partition in Vec::from_iter(held.take_while(|key| key.stream == stream)) {
+        let held = self.held.range(PartitionId::new(stream, 0)..).map(|(key, _)| *key);
+        for partition in Vec::from_iter(held.take_while(|key| key.stream.0 == stream)) {
             self.mark_unknown(partition);
         }
     }
@@ -188,7 +189,7 @@ impl PushInbox {
 }
 
 impl Changed {
-    fn add(&mut self, partitions: impl IntoIterator<Item = PartitionKey>) {
+    fn add(&mut self, partitions: impl IntoIterator<Item = PartitionId>) {
         if let Changed::Some(changed) = self {
             changed.extend(partitions);
         }
@@ -225,7 +226,8 @@ impl Announced {
 
 #[cfg(test)]
 mod tests {
-    use palisade_sidecar_metadata::wire::session::{Policy, Replica, Retention};
+    use palisade_sidecar_metadata::state::Policy;
+    use palisade_sidecar_metadata::wire::session::{Replica, Retention};
 
     use super::*;
 
@@ -235,7 +237,7 @@ mod tests {
 
     fn grant(index: u32, epoch: u64) -> GrantFrame {
         GrantFrame {
-            partition: PartitionKey { stream: 1, index },
+            partition: PartitionId::new(1, index),
             stream_name: "s".to_owned(),
             epoch,
             replicas: vec![Replica { node: 1, storage_id: 9 }],
@@ -259,7 +261,7 @@ mod tests {
     }
 
     fn revocation(index: u32, epoch: u64) -> Revocation {
-        Revocation { partition: PartitionKey { stream: 1, index }, epoch }
+        Revocation { partition: PartitionId::new(1, index), epoch }
     }
 
     #[test]

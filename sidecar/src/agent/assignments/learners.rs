@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use palisade_engine::Engine;
 use palisade_engine::cluster::{CopyStatus, Gate, GrantError, Member};
-use palisade_engine::id::{Epoch, NodeId, Offset, StorageId};
+use palisade_engine::id::{Epoch, NodeId, Offset, PartitionId, StorageId};
 use palisade_sidecar_metadata::wire::session::health::{LISTED_LEARNERS_MAX, LearnerProgress};
-use palisade_sidecar_metadata::wire::session::{CopiesReport, FromNode, GrantFrame, PartitionKey};
+use palisade_sidecar_metadata::wire::session::{CopiesReport, FromNode, GrantFrame};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::apply::{partition_id, unless_stalled};
+use super::apply::unless_stalled;
 use super::state::Assignments;
 use crate::agent::context::NodeContext;
 use crate::agent::disk_usage::id_of;
@@ -33,7 +33,7 @@ pub(crate) async fn run(
 ) {
     let gate = engine.gate();
     // The partitions whose engine was given learners, with the epoch.
-    let mut watched: BTreeMap<PartitionKey, u64> = BTreeMap::new();
+    let mut watched: BTreeMap<PartitionId, u64> = BTreeMap::new();
     let mut granted_at = Instant::now();
     let mut polled_at = Instant::now();
     loop {
@@ -47,7 +47,7 @@ pub(crate) async fn run(
         }
         sleep(rest).await;
         polled_at = Instant::now();
-        let changing: BTreeMap<PartitionKey, GrantFrame> = {
+        let changing: BTreeMap<PartitionId, GrantFrame> = {
             let inbox = assignments.inbox();
             let changing = inbox.held().filter(|grant| !grant.joining.is_empty());
             changing.map(|grant| (grant.partition, grant.clone())).collect()
@@ -95,14 +95,13 @@ fn learners(grant: &GrantFrame) -> Vec<Member> {
 
 async fn follow(
     gate: &Gate,
-    partition: PartitionKey,
+    partition: PartitionId,
     epoch: u64,
     learners: Vec<Member>,
 ) -> Result<Vec<CopyStatus>, GrantError> {
-    let id = partition_id(partition);
-    let asked = gate.set_learners(id, Epoch::from_packed(epoch), learners);
+    let asked = gate.set_learners(partition, Epoch::from_packed(epoch), learners);
     let is_stalled = GrantError::Busy { retry_after: Duration::ZERO };
-    unless_stalled(gate, &id, asked).await.ok_or(is_stalled)?
+    unless_stalled(gate, &partition, asked).await.ok_or(is_stalled)?
 }
 
 fn report(
@@ -116,7 +115,7 @@ fn report(
 }
 
 fn measure(engine: &Engine, grant: &GrantFrame, replicas: &[CopyStatus]) -> Vec<LearnerProgress> {
-    let id = partition_id(grant.partition);
+    let id = grant.partition;
     let Some(log) = engine.partition(&id).map(|it| it.watermarks()) else { return Vec::new() };
     let records_below = |end: Offset| end.min(log.durable).0.saturating_sub(log.log_start.0);
     let progress = |learner: &CopyStatus| LearnerProgress {

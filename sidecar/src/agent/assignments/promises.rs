@@ -5,22 +5,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use palisade_engine::cluster::{Member, PromiseError, PromiseRequest, ReplicaSet};
-use palisade_engine::id::Epoch;
+use palisade_engine::id::{Epoch, PartitionId};
 use palisade_engine::{Engine, ShardIndex};
 use palisade_sidecar_metadata::wire::session::{
-    FromNode, GrantFrame, LogPlace, PartitionKey, PromiseOutcome, PromiseReport, Replica, SealSet,
-    TermFrame, TermReport,
+    FromNode, GrantFrame, LogPlace, PromiseOutcome, PromiseReport, Replica, SealSet, TermFrame,
+    TermReport,
 };
 use tokio::sync::mpsc;
 
-use super::apply::{
-    ApplyError, BUSY_ATTEMPTS_MAX, descriptor_of, name_of, partition_id, settings_of,
-};
+use super::apply::{ApplyError, BUSY_ATTEMPTS_MAX, descriptor_of, name_of, settings_of};
 
 /// The promises in flight in one session. Creating thousands of partitions takes seconds. If the
 /// leader repeats a request meanwhile, the promise is still made and reported only once.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct PromisesInFlight(Arc<Mutex<BTreeSet<(PartitionKey, u64)>>>);
+pub(crate) struct PromisesInFlight(Arc<Mutex<BTreeSet<(PartitionId, u64)>>>);
 
 impl PromisesInFlight {
     /// Marks these terms as in flight, and removes from `terms` those that already were.
@@ -29,14 +27,14 @@ impl PromisesInFlight {
         terms.retain(|term| in_flight.insert((term.partition, term.epoch)));
     }
 
-    fn end(&self, terms: impl Iterator<Item = (PartitionKey, u64)>) {
+    fn end(&self, terms: impl Iterator<Item = (PartitionId, u64)>) {
         let mut in_flight = self.lock();
         for term in terms {
             in_flight.remove(&term);
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeSet<(PartitionKey, u64)>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeSet<(PartitionId, u64)>> {
         // The set is valid at every step, so poisoning can be ignored.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -46,12 +44,12 @@ impl PromisesInFlight {
 pub(crate) fn by_shard<T>(
     engine: &Engine,
     asked: Vec<T>,
-    partition: impl Fn(&T) -> PartitionKey,
+    partition: impl Fn(&T) -> PartitionId,
 ) -> impl Iterator<Item = Vec<T>> {
     let gate = engine.gate();
     let mut parts: BTreeMap<ShardIndex, Vec<T>> = BTreeMap::new();
     for one in asked {
-        parts.entry(gate.shard_of(&partition_id(partition(&one)))).or_default().push(one);
+        parts.entry(gate.shard_of(&partition(&one))).or_default().push(one);
     }
     parts.into_values()
 }
@@ -124,10 +122,10 @@ pub(crate) async fn answer(
 /// is uncertain is left out, and the leader asks again.
 pub(crate) async fn describe(
     engine: Engine,
-    partitions: Vec<PartitionKey>,
+    partitions: Vec<PartitionId>,
     outbox: mpsc::Sender<FromNode>,
 ) {
-    let ids = partitions.iter().copied().map(partition_id).collect();
+    let ids = partitions.clone();
     let held = engine.gate().terms(ids).await;
     let reports = partitions.into_iter().zip(held).filter_map(|(partition, held)| {
         let held = held?;
@@ -159,7 +157,7 @@ fn report(term: &GrantFrame, outcome: PromiseOutcome) -> PromiseReport {
 
 pub(crate) fn request_of(engine: &Engine, term: &GrantFrame) -> Result<PromiseRequest, ApplyError> {
     Ok(PromiseRequest {
-        partition: partition_id(term.partition),
+        partition: term.partition,
         name: name_of(term)?,
         epoch: Epoch::from_packed(term.epoch),
         descriptor: descriptor_of(term)?,
@@ -169,14 +167,15 @@ pub(crate) fn request_of(engine: &Engine, term: &GrantFrame) -> Result<PromiseRe
 
 #[cfg(test)]
 mod tests {
-    use palisade_sidecar_metadata::wire::session::{Policy, Retention};
+    use palisade_sidecar_metadata::state::Policy;
+    use palisade_sidecar_metadata::wire::session::Retention;
 
     use super::*;
 
     #[test]
     fn promise_in_flight_is_not_started_again() {
         let term = |index, epoch| GrantFrame {
-            partition: PartitionKey { stream: 1, index },
+            partition: PartitionId::new(1, index),
             stream_name: "s".to_owned(),
             epoch,
             replicas: vec![],

@@ -8,7 +8,7 @@ use palisade_engine::status::ReplicaFault;
 use palisade_engine::{Engine, PartitionId};
 use palisade_sidecar_metadata::rare_warning::RareWarning;
 use palisade_sidecar_metadata::stop_flag::raised;
-use palisade_sidecar_metadata::wire::session::{GrantReport, GrantReportOutcome, PartitionKey};
+use palisade_sidecar_metadata::wire::session::{GrantReport, GrantReportOutcome};
 use tokio::time::{Instant, timeout};
 
 use super::state::Assignments;
@@ -71,10 +71,9 @@ impl Reopener {
                 return;
             }
             // An epoch is never resumed, so a sole replica needs a new one.
-            let partition = PartitionKey { stream: id.stream.0, index: id.index.0 };
-            let Some(epoch) = assignments.inbox().epoch_of(partition) else { return };
+            let Some(epoch) = assignments.inbox().epoch_of(id) else { return };
             let outcome = GrantReportOutcome::Fenced { promised: epoch };
-            assignments.queue_report(GrantReport { partition, epoch, outcome });
+            assignments.queue_report(GrantReport { partition: id, epoch, outcome });
         });
     }
 }

@@ -11,12 +11,9 @@ use futures_util::FutureExt;
 use palisade_engine::Engine;
 use palisade_engine::cluster::GateEvent;
 use palisade_sidecar_metadata::rare_warning::RareWarning;
-use palisade_sidecar_metadata::wire::session::{
-    FromNode, GrantReport, GrantReportOutcome, PartitionKey,
-};
+use palisade_sidecar_metadata::wire::session::{FromNode, GrantReport, GrantReportOutcome};
 use tokio::sync::mpsc;
 
-use super::apply::partition_id;
 use super::state::Assignments;
 
 /// The pause after each message, during which events are batched. When a node fails, the other
@@ -47,9 +44,8 @@ pub(crate) async fn run(
         }
         let cut_off = reports.iter().find(|it| it.outcome == GrantReportOutcome::CutOff);
         if let Some(first) = cut_off.filter(|_| warning.is_due()) {
-            let partition = partition_id(first.partition);
             tracing::warn!(
-                %partition,
+                partition = %first.partition,
                 "too few replicas are reachable; appends are not acknowledged"
             );
         }
@@ -102,8 +98,7 @@ fn report_of(event: GateEvent) -> Option<GrantReport> {
         }
         _ => return None,
     };
-    let partition = PartitionKey { stream: id.stream.0, index: id.index.0 };
-    Some(GrantReport { partition, epoch: epoch.packed(), outcome })
+    Some(GrantReport { partition: id, epoch: epoch.packed(), outcome })
 }
 
 #[cfg(test)]

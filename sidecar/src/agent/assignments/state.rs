@@ -1,6 +1,7 @@
 //! [`Assignments`]: the partitions that the metadata leader has granted to this node, and the
 //! results that must outlive a session. It does no I/O.
 
+use palisade_engine::id::PartitionId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 use std::sync::Mutex;
@@ -9,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use palisade_sidecar_metadata::state::CompactionConfig;
 use palisade_sidecar_metadata::wire::session::health::LearnerProgress;
 use palisade_sidecar_metadata::wire::session::{
-    GrantFrame, GrantReport, GrantReportOutcome, MetadataPoint, PartitionKey, Push,
+    GrantFrame, GrantReport, GrantReportOutcome, MetadataPoint, Push,
 };
 use tokio::sync::Notify;
 
@@ -32,11 +33,11 @@ pub(crate) struct Assignments {
     applied: Mutex<MetadataPoint>,
     /// The newest report of each partition. Every new session sends them again, because the
     /// previous leader may have failed before it acted on them.
-    retained: Mutex<BTreeMap<PartitionKey, GrantReport>>,
+    retained: Mutex<BTreeMap<PartitionId, GrantReport>>,
     /// The partitions whose retained report was made outside a session, and is not sent yet.
-    queued: Mutex<BTreeSet<PartitionKey>>,
+    queued: Mutex<BTreeSet<PartitionId>>,
     /// Partitions whose grant could not be applied because the disk is full.
-    disk_full: Mutex<BTreeSet<PartitionKey>>,
+    disk_full: Mutex<BTreeSet<PartitionId>>,
     revoked: Notify,
     change_granted: Notify,
     /// How many epochs were released because the node stopped or failed.
@@ -109,12 +110,12 @@ impl Assignments {
     }
 
     /// See [`PushInbox::mark_unapplied`].
-    pub(crate) fn mark_unapplied(&self, partition: PartitionKey) {
+    pub(crate) fn mark_unapplied(&self, partition: PartitionId) {
         lock(&self.inbox).mark_unapplied(partition);
     }
 
     /// See [`PushInbox::mark_unknown`].
-    pub(crate) fn mark_unknown(&self, partition: PartitionKey) {
+    pub(crate) fn mark_unknown(&self, partition: PartitionId) {
         lock(&self.inbox).mark_unknown(partition);
     }
 
@@ -143,7 +144,7 @@ impl Assignments {
                 }
             });
             // The push that revokes a deleted stream may come after its deletion.
-            if !is_outdated && !self.deletions.is_deleted(report.partition.stream) {
+            if !is_outdated && !self.deletions.is_deleted(report.partition.stream.0) {
                 retained.insert(report.partition, report.clone());
             }
         }
@@ -200,23 +201,23 @@ impl Assignments {
     /// Drops the retained reports and the compaction settings of deleted streams.
     pub(crate) fn forget_streams(&self, streams: &BTreeSet<u128>) {
         streams.iter().for_each(|stream| lock(&self.inbox).forget_compaction(*stream));
-        lock(&self.retained).retain(|partition, _| !streams.contains(&partition.stream));
+        lock(&self.retained).retain(|partition, _| !streams.contains(&partition.stream.0));
     }
 
     /// Records that a grant failed on a full disk. Returns whether that is new for this partition.
-    pub(crate) fn mark_disk_full(&self, partition: PartitionKey) -> bool {
+    pub(crate) fn mark_disk_full(&self, partition: PartitionId) -> bool {
         lock(&self.disk_full).insert(partition)
     }
 
-    pub(crate) fn clear_disk_full(&self, partition: PartitionKey) {
+    pub(crate) fn clear_disk_full(&self, partition: PartitionId) {
         lock(&self.disk_full).remove(&partition);
     }
 
-    pub(crate) fn is_disk_full(&self, partition: PartitionKey) -> bool {
+    pub(crate) fn is_disk_full(&self, partition: PartitionId) -> bool {
         lock(&self.disk_full).contains(&partition)
     }
 
-    pub(crate) fn disk_full_partitions(&self) -> BTreeSet<PartitionKey> {
+    pub(crate) fn disk_full_partitions(&self) -> BTreeSet<PartitionId> {
         lock(&self.disk_full).clone()
     }
 
@@ -252,7 +253,7 @@ mod tests {
     use super::*;
 
     fn report(index: u32, epoch: u64, outcome: GrantReportOutcome) -> GrantReport {
-        GrantReport { partition: PartitionKey { stream: 1, index }, epoch, outcome }
+        GrantReport { partition: PartitionId::new(1, index), epoch, outcome }
     }
 
     #[test]
@@ -309,7 +310,7 @@ mod tests {
     #[test]
     fn full_disk_is_forgotten_with_a_grant_that_was_never_applied() {
         let assignments = Assignments::default();
-        assignments.mark_disk_full(PartitionKey { stream: 1, index: 0 });
+        assignments.mark_disk_full(PartitionId::new(1, 0));
 
         let change = GrantChange::Full(Vec::new());
         assignments.receive(Push { at: MetadataPoint::default(), change, more: false }).unwrap();

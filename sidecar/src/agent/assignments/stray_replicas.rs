@@ -11,9 +11,7 @@ use futures_util::stream::{self, StreamExt};
 use palisade_engine::Engine;
 use palisade_engine::cluster::PromiseError;
 use palisade_engine::status::PartitionStatus;
-use palisade_sidecar_metadata::wire::session::{
-    FromNode, GRANTS_PER_PUSH_MAX, GrantFrame, PartitionKey,
-};
+use palisade_sidecar_metadata::wire::session::{FromNode, GRANTS_PER_PUSH_MAX, GrantFrame};
 use tokio::sync::mpsc;
 
 use super::apply::BUSY_ATTEMPTS_MAX;
@@ -32,10 +30,7 @@ pub(crate) async fn run(context: Arc<NodeContext>, engine: Engine, outbox: mpsc:
         let replicas =
             engine.partitions().into_iter().filter(has_records).map(|replica| replica.id);
         // A missing replica can restart empty once no replica set includes it.
-        let replicas = replicas
-            .chain(engine.missing_copies())
-            .map(|id| PartitionKey { stream: id.stream.0, index: id.index.0 })
-            .collect::<Vec<_>>();
+        let replicas = replicas.chain(engine.missing_copies()).collect::<Vec<_>>();
         for part in replicas.chunks(GRANTS_PER_PUSH_MAX) {
             if outbox.send(FromNode::HasCopies(part.to_vec())).await.is_err() {
                 return;

@@ -4,9 +4,7 @@
 use std::sync::Arc;
 
 use palisade_engine::Engine;
-use palisade_sidecar_metadata::wire::session::{
-    FromNode, GrantReport, GrantReportOutcome, PartitionKey,
-};
+use palisade_sidecar_metadata::wire::session::{FromNode, GrantReport, GrantReportOutcome};
 use tokio::sync::mpsc;
 
 use crate::agent::context::NodeContext;
@@ -39,10 +37,7 @@ pub(crate) async fn run(context: Arc<NodeContext>, engine: Engine, outbox: mpsc:
                 "the shard that serves clients is stalled"
             };
             Some(GrantReport {
-                partition: PartitionKey {
-                    stream: partition.id.stream.0,
-                    index: partition.id.index.0,
-                },
+                partition: partition.id,
                 epoch: partition.owned?.packed(),
                 outcome: GrantReportOutcome::Failed { reason: reason.to_owned() },
             })

@@ -15,13 +15,11 @@ use palisade_engine::transactions::{Decision, Participant, Ticket, TransactionId
 use palisade_engine::{Partition, PartitionId};
 use palisade_sidecar_metadata::state::{StreamRole, TRANSACTIONS_STREAM};
 use palisade_sidecar_metadata::wire::data::DataError;
-use palisade_sidecar_metadata::wire::session::PartitionKey;
 use palisade_sidecar_metadata::wire::transactions::{Claim, JoinedPartition};
 use tokio::time::{Instant, timeout};
 
 use super::errors::{state_failed, transaction_failed};
 use super::{CLIENT_DEADLINE, ConsumerHost, Hosted, Hosting, new_client, voters};
-use crate::agent::assignments::apply::partition_id;
 use crate::agent::context::NodeContext;
 use crate::agent::data::convert::append_error;
 use crate::agent::sync::lock;
@@ -190,7 +188,7 @@ impl NodeTransactions {
         id: TransactionId,
         decision: Decision,
     ) -> Result<(), DataError> {
-        let key = PartitionKey { stream: participant.id.stream.0, index: participant.id.index.0 };
+        let key = participant.id;
         if let Some(partition) = self.context.engine().and_then(|it| it.partition(&participant.id))
             && !partition.lacks_quorum()
             && timeout(CLIENT_DEADLINE, self.end_here(&partition, id, decision)).await == Ok(Ok(()))
@@ -198,14 +196,14 @@ impl NodeTransactions {
             return Ok(());
         }
         let deletions = &self.host.remote.deletions;
-        if deletions.try_lock().is_ok_and(|it| matches!(it.get(&key.stream), Some((true, _)))) {
+        if deletions.try_lock().is_ok_and(|it| matches!(it.get(&key.stream.0), Some((true, _)))) {
             return Ok(());
         }
         let started = Instant::now();
         let calls = self.calls();
         let ended = calls.end_in(participant.stream.as_str(), key, id, decision).await;
         match ended.map_err(|error| self.remote_failed(error)) {
-            Err(_) if self.is_deleted(key.stream, started).await => Ok(()),
+            Err(_) if self.is_deleted(key.stream.0, started).await => Ok(()),
             ended => ended,
         }
     }
@@ -241,8 +239,8 @@ pub(crate) async fn join_at(
     let participant = |JoinedPartition { key, stream }| {
         let name = StreamName::new(&stream);
         let name = name.map_err(|error| DataError::Invalid { reason: error.to_string() })?;
-        let holds_positions = StreamRole::of(key.stream) == StreamRole::Groups;
-        Ok(Participant::new(partition_id(key), name, holds_positions))
+        let holds_positions = StreamRole::of(key.stream.0) == StreamRole::Groups;
+        Ok(Participant::new(key, name, holds_positions))
     };
     let participants = partitions.into_iter().map(participant).collect::<Result<_, DataError>>()?;
     let session = claim.session();

@@ -39,7 +39,7 @@ pub(super) async fn serve(
     budget: Arc<Semaphore>,
 ) -> Result<(ConsumerResponse, Batches), DataError> {
     let partition = port.find_to_read(key)?;
-    let role = StreamRole::of(key.stream);
+    let role = StreamRole::of(key.stream.0);
     match (call, role) {
         (ConsumerCall::Queue(call), StreamRole::Queue) => match hosted(port, &partition)? {
             Hosted::Queue(queue) => serve_queue(&queue, call, budget).await,
@@ -69,7 +69,7 @@ pub(super) async fn serve(
         }
         (ConsumerCall::CreateGroups, _) => Err(DataError::NotALog),
         (ConsumerCall::IsKafkaTopic, _) => {
-            let is_topic = is_kafka_topic(port, key.stream).await?;
+            let is_topic = is_kafka_topic(port, key.stream.0).await?;
             Ok((ConsumerResponse::IsKafkaTopic(is_topic), Batches::default()))
         }
         (ConsumerCall::HasKafkaMembers { group, stream }, _) => {

@@ -8,7 +8,6 @@ use palisade_sidecar_metadata::wire::{WireError, decode, encode};
 
 use super::server::ConnectionError;
 use super::shard_port::ShardPort;
-use crate::agent::assignments::apply::partition_id;
 
 pub(super) enum MemberRequest {
     Probe(Probe),
@@ -66,7 +65,7 @@ async fn answer_pre_vote(
     connection.send(vec![encode(&PreVoteAccepted).into()]).await?;
     let frame = connection.receive_up_to(MESSAGE_BYTES_MAX).await?.ok_or(WireError::Closed)?;
     let Questions(keys) = decode(&frame)?;
-    let partitions: Vec<_> = keys.into_iter().map(partition_id).collect();
+    let partitions: Vec<_> = keys.into_iter().collect();
     let context = &port.service.context;
     let next_round = port.runtime.sleep(context.timings().renew / 2);
     let consents = context.owners().consents(&partitions, next_round).await;

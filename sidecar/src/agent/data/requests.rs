@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use palisade_engine::error::BatchError;
+use palisade_engine::id::PartitionId;
 use palisade_engine::io::ByteStream;
 use palisade_engine::io::runtime::LocalFuture;
 use palisade_engine::io::transport::{Connection, FRAME_BYTES_MAX};
@@ -22,7 +23,6 @@ use palisade_sidecar_metadata::wire::data::{
     Response, number_of, split,
 };
 use palisade_sidecar_metadata::wire::reads::{Guarantee, Origin, SharedRead, Transfer};
-use palisade_sidecar_metadata::wire::session::PartitionKey;
 use palisade_sidecar_metadata::wire::transactions::{
     Claim, CoordinatorCall, ParticipantCall, TransactionRequest,
 };
@@ -212,7 +212,7 @@ impl<'a, C: Connection> Requests<'a, C> {
         self.check_access(request.partition, |stream| Action::Produce(stream))?;
         let partition = self.port.find_to_append(request.partition)?;
         // The jobs of a queue are restored by appends, and other jobs among them do no harm.
-        if StreamRole::of(request.partition.stream) == StreamRole::Log {
+        if StreamRole::of(request.partition.stream.0) == StreamRole::Log {
             self.check_open(request.partition)?;
         }
         if request.durability == Durability::Committed && partition.lacks_quorum() {
@@ -227,7 +227,7 @@ impl<'a, C: Connection> Requests<'a, C> {
     /// Checks that the client may do `action` with the stream of a partition.
     fn check_access(
         &self,
-        key: PartitionKey,
+        key: PartitionId,
         action: impl FnOnce(&str) -> Action<'_>,
     ) -> Result<(), DataError> {
         if self.port.service.context.config().refuses_clients {
@@ -239,8 +239,8 @@ impl<'a, C: Connection> Requests<'a, C> {
         self.check_right(self.port.lookup(key)?.name().stream.as_str(), action)
     }
 
-    fn check_open(&self, key: PartitionKey) -> Result<(), DataError> {
-        self.port.service.assignments.restoring.check_open(key.stream)
+    fn check_open(&self, key: PartitionId) -> Result<(), DataError> {
+        self.port.service.assignments.restoring.check_open(key.stream.0)
     }
 
     /// The rights on a stream's consumer groups are those on the stream.
@@ -399,7 +399,7 @@ impl<'a, C: Connection> Requests<'a, C> {
     fn start_transfer(
         &self,
         number: u64,
-        key: PartitionKey,
+        key: PartitionId,
         transfer: Transfer,
         payload: Bytes,
     ) -> Result<(), DataError> {
@@ -416,12 +416,7 @@ impl<'a, C: Connection> Requests<'a, C> {
         Ok(())
     }
 
-    fn start_bounds(
-        &self,
-        number: u64,
-        key: PartitionKey,
-        is_stale: bool,
-    ) -> Result<(), DataError> {
+    fn start_bounds(&self, number: u64, key: PartitionId, is_stale: bool) -> Result<(), DataError> {
         self.check_access(key, |stream| Action::Describe(stream))?;
         let port = self.port.clone();
         let work = async move {
@@ -522,7 +517,7 @@ fn right_to_look_up(stream: &str) -> Action<'_> {
 }
 
 fn check_transactional(claim: &Claim, request: &AppendRequest) -> Result<(), DataError> {
-    if StreamRole::of(request.partition.stream) != StreamRole::Log {
+    if StreamRole::of(request.partition.stream.0) != StreamRole::Log {
         return Err(DataError::Invalid { reason: "a queue takes no part in transactions".into() });
     }
     let producer = request.producer.map(|producer| (producer.id, producer.epoch));

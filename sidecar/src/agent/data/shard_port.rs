@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use palisade_engine::error::ReadError;
+use palisade_engine::id::PartitionId;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::{
     Encoding, Engine, Epoch, Freshness, Offset, Partition, Read, ReadAnswer, RecordLayout,
@@ -17,13 +18,11 @@ use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::state::{KAFKA_GROUPS_STREAM, StreamRole};
 use palisade_sidecar_metadata::wire::data::{DataError, READ_BYTES_MAX, ReadRequest, Response};
 use palisade_sidecar_metadata::wire::reads::{Bounds, Guarantee};
-use palisade_sidecar_metadata::wire::session::PartitionKey;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::convert::{read_answer, read_failed};
 use super::outbox::Batches;
 use super::server::DataService;
-use crate::agent::assignments::apply::partition_id;
 
 /// The longest time that a read waits for a record, whatever it requests. Its client may be gone.
 pub(super) const READ_WAIT_MAX: Duration = Duration::from_secs(30);
@@ -45,7 +44,7 @@ pub(super) struct ShardPort {
     pub(super) unsent_bytes: Cell<usize>,
     /// One permit for each byte of the batches that wait for a transaction's coordinator.
     pub(super) joining_budget: Semaphore,
-    partitions: RefCell<HashMap<PartitionKey, Rc<Partition>>>,
+    partitions: RefCell<HashMap<PartitionId, Rc<Partition>>>,
 }
 
 impl ShardPort {
@@ -67,12 +66,12 @@ impl ShardPort {
     }
 
     /// Returns this node's replica of a partition.
-    pub(super) fn lookup(&self, key: PartitionKey) -> Result<Rc<Partition>, DataError> {
+    pub(super) fn lookup(&self, key: PartitionId) -> Result<Rc<Partition>, DataError> {
         let mut partitions = self.partitions.borrow_mut();
         Ok(match partitions.get(&key).filter(|partition| !partition.is_closed()) {
             Some(partition) => partition.clone(),
             None => {
-                let partition = self.engine.partition(&partition_id(key));
+                let partition = self.engine.partition(&key);
                 let partition = Rc::new(partition.ok_or(DataError::NotOwner)?);
                 if partitions.len() == partitions.capacity() {
                     partitions.retain(|_, partition| !partition.is_closed());
@@ -83,7 +82,7 @@ impl ShardPort {
         })
     }
 
-    fn find(&self, key: PartitionKey) -> Result<Rc<Partition>, DataError> {
+    fn find(&self, key: PartitionId) -> Result<Rc<Partition>, DataError> {
         let partition = self.lookup(key)?;
         if partition.shard() != self.index {
             self.service.connections.count_forwarded();
@@ -96,7 +95,7 @@ impl ShardPort {
     /// While the metadata majority is held, the client is redirected to the owner. A replica that
     /// cannot become the owner, for lack of a majority or of disk space, is left to prove that its
     /// log is complete.
-    pub(super) fn find_to_read(&self, key: PartitionKey) -> Result<Rc<Partition>, DataError> {
+    pub(super) fn find_to_read(&self, key: PartitionId) -> Result<Rc<Partition>, DataError> {
         let partition = self.find(key)?;
         let service = &self.service;
         let may_be_stale = || service.context.lifecycle().has_failed() || service.quorum.is_held();
@@ -108,7 +107,7 @@ impl ShardPort {
         }
     }
 
-    pub(super) fn find_to_append(&self, key: PartitionKey) -> Result<Rc<Partition>, DataError> {
+    pub(super) fn find_to_append(&self, key: PartitionId) -> Result<Rc<Partition>, DataError> {
         let partition = self.find(key)?;
         if partition.epoch().is_none() {
             if self.service.assignments.is_disk_full(key) {
@@ -149,7 +148,7 @@ impl ShardPort {
     /// Returns a log's bounds. Unless `is_stale`, they cover every acknowledged record.
     pub(super) async fn bounds(
         &self,
-        key: PartitionKey,
+        key: PartitionId,
         is_stale: bool,
     ) -> Result<Bounds, DataError> {
         let bounds = if is_stale {
@@ -170,7 +169,7 @@ impl ShardPort {
         let key = request.partition;
         let is_stale = guarantee == Guarantee::Stale;
         let partition = if is_stale { self.find(key)? } else { self.find_to_read(key)? };
-        if StreamRole::of(request.partition.stream) != StreamRole::Log {
+        if StreamRole::of(request.partition.stream.0) != StreamRole::Log {
             return Err(DataError::NotALog);
         }
         let mut epoch = partition.serving_epoch().map(Epoch::packed);

@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use palisade_engine::id::PartitionId;
 use palisade_engine::{Delivery, Epoch, Offset, Partition, Subscription};
 use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::state::StreamRole;
 use palisade_sidecar_metadata::wire::data::DataError;
 use palisade_sidecar_metadata::wire::reads::{SharedPart, SharedRead, SharedStart};
-use palisade_sidecar_metadata::wire::session::PartitionKey;
 
 use super::convert::read_answer;
 use super::shard_port::{READ_WAIT_MAX, ShardPort};
@@ -28,7 +28,7 @@ impl SharedReads {
         port: &ShardPort,
         request: SharedRead,
     ) -> Result<(Vec<SharedPart>, Vec<Bytes>), DataError> {
-        let stream = request.partition.stream;
+        let stream = request.partition.stream.0;
         if StreamRole::of(stream) != StreamRole::Log {
             return Err(DataError::NotALog);
         }
@@ -42,7 +42,7 @@ impl SharedReads {
         let mut payloads = Vec::new();
         for (index, start) in request.changes {
             self.remove(index);
-            if start.is_some_and(|start| !self.insert(port, PartitionKey { stream, index }, start))
+            if start.is_some_and(|start| !self.insert(port, PartitionId::new(stream, index), start))
             {
                 parts.push(SharedPart { index, answer: None });
             }
@@ -79,14 +79,14 @@ impl SharedReads {
         Ok((parts, payloads))
     }
 
-    fn insert(&mut self, port: &ShardPort, key: PartitionKey, start: SharedStart) -> bool {
+    fn insert(&mut self, port: &ShardPort, key: PartitionId, start: SharedStart) -> bool {
         let epoch = Epoch::from_packed(start.epoch);
         let Some(partition) = port.lookup(key).ok().filter(|it| it.serving_epoch() == Some(epoch))
         else {
             return false;
         };
-        self.subscription.insert(key.index as usize, &partition, Offset(start.from));
-        self.owned.insert(key.index, (Partition::clone(&partition), epoch));
+        self.subscription.insert(key.index.0 as usize, &partition, Offset(start.from));
+        self.owned.insert(key.index.0, (Partition::clone(&partition), epoch));
         true
     }
 

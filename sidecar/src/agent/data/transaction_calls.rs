@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use palisade_engine::error::AppendError;
+use palisade_engine::id::PartitionId;
 use palisade_engine::transactions::coordinator::{Requester, SessionRule, TransactionCoordinator};
 use palisade_engine::transactions::{Decision, TransactionError, TransactionId};
 use palisade_engine::{AppendOptions, Partition, RecordBatch};
@@ -14,7 +15,6 @@ use palisade_sidecar_metadata::state::{StreamRole, TRANSACTIONS_STREAM};
 use palisade_sidecar_metadata::wire::consumers::{ConsumerResponse, GroupCall};
 use palisade_sidecar_metadata::wire::data::{DataError, Response};
 use palisade_sidecar_metadata::wire::reads::Origin;
-use palisade_sidecar_metadata::wire::session::PartitionKey;
 use palisade_sidecar_metadata::wire::transactions::{
     Claim, CoordinatorCall, Ended, Fate, JoinedPartition, LISTED_MAX, ParticipantCall,
     TransactionResponse, TransactionSummary, decision_of,
@@ -36,7 +36,7 @@ pub(super) struct TransactionServer {
     port: Rc<ShardPort>,
     node: NodeTransactions,
     /// For each partition and producer id, the producer epoch and the handle of its transaction.
-    writers: RefCell<HashMap<(PartitionKey, u64), (u16, Partition)>>,
+    writers: RefCell<HashMap<(PartitionId, u64), (u16, Partition)>>,
 }
 
 impl TransactionServer {
@@ -99,7 +99,7 @@ impl TransactionServer {
         })
     }
 
-    fn remember(&self, slot: (PartitionKey, u64), writer: (u16, Partition)) {
+    fn remember(&self, slot: (PartitionId, u64), writer: (u16, Partition)) {
         let mut writers = self.writers.borrow_mut();
         if writers.len() >= WRITERS_MAX && !writers.contains_key(&slot) {
             writers.clear();
@@ -110,7 +110,7 @@ impl TransactionServer {
     /// `user` owns the ids that the call may use, and `owner` gets a new one.
     pub(super) async fn coordinate(
         &self,
-        key: PartitionKey,
+        key: PartitionId,
         call: CoordinatorCall,
         user: Option<String>,
         owner: String,
@@ -181,15 +181,15 @@ impl TransactionServer {
 
     fn coordinator(
         &self,
-        key: PartitionKey,
+        key: PartitionId,
         name: Option<&str>,
     ) -> Result<TransactionCoordinator, DataError> {
         let invalid = |reason: String| Err(DataError::Invalid { reason });
-        if name.is_some_and(|name| TransactionCalls::partition_of(name) != key.index) {
+        if name.is_some_and(|name| TransactionCalls::partition_of(name) != key.index.0) {
             return invalid("this transactional id belongs to another coordinator".into());
         }
         let partition = self.port.find_to_read(key)?;
-        if StreamRole::of(key.stream) == StreamRole::Groups
+        if StreamRole::of(key.stream.0) == StreamRole::Groups
             && let Hosted::Transactions(coordinator) = hosted(&self.port, &partition)?
         {
             return Ok(coordinator);
@@ -203,7 +203,7 @@ impl TransactionServer {
 
     pub(super) async fn participate(
         &self,
-        key: PartitionKey,
+        key: PartitionId,
         call: ParticipantCall,
     ) -> Result<Response, DataError> {
         let partition = self.port.find_to_read(key)?;

@@ -7,12 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use palisade_engine::error::{AppendError, ChangeError};
+use palisade_engine::id::PartitionId;
 use palisade_engine::transfer::{self, AppendTimes, Exported, Held, ImportError};
 use palisade_engine::{Isolation, Offset};
 use palisade_sidecar_metadata::state::StreamRole;
 use palisade_sidecar_metadata::wire::data::{DataError, READ_BYTES_MAX, Response};
 use palisade_sidecar_metadata::wire::reads::{CutAnswer, Transfer};
-use palisade_sidecar_metadata::wire::session::PartitionKey;
 use tokio::sync::Semaphore;
 
 use super::consumer_calls::hosted;
@@ -24,7 +24,7 @@ use crate::agent::consumers::errors::state_failed;
 
 pub(super) fn serve(
     port: Rc<ShardPort>,
-    (key, transfer, payload): (PartitionKey, Transfer, Bytes),
+    (key, transfer, payload): (PartitionId, Transfer, Bytes),
     budget: Arc<Semaphore>,
 ) -> LocalBoxFuture<'static, (Response, Batches)> {
     // Only an import may keep memory while it waits.
@@ -48,7 +48,7 @@ pub(super) fn serve(
     })
 }
 
-async fn stable_offset(port: &ShardPort, key: PartitionKey) -> Result<Response, DataError> {
+async fn stable_offset(port: &ShardPort, key: PartitionId) -> Result<Response, DataError> {
     // A replaced owner may not know that the log has transactions by now.
     port.bounds(key, false).await?;
     let stable = transfer::stable_offset(&*port.find_to_read(key)?);
@@ -57,11 +57,11 @@ async fn stable_offset(port: &ShardPort, key: PartitionKey) -> Result<Response, 
 
 async fn hold_commits(
     port: &ShardPort,
-    key: PartitionKey,
+    key: PartitionId,
     length: Duration,
 ) -> Result<Response, DataError> {
     let partition = port.find_to_read(key)?;
-    if StreamRole::of(key.stream) == StreamRole::Groups
+    if StreamRole::of(key.stream.0) == StreamRole::Groups
         && let Hosted::Transactions(coordinator) = hosted(port, &partition)?
     {
         let Held { mark, unfinished } =
@@ -75,7 +75,7 @@ async fn hold_commits(
 
 async fn export(
     port: &ShardPort,
-    key: PartitionKey,
+    key: PartitionId,
     isolation: Isolation,
     from: u64,
     bytes_max: u32,
@@ -116,18 +116,18 @@ async fn export(
 
 async fn import(
     port: &ShardPort,
-    key: PartitionKey,
+    key: PartitionId,
     start: u64,
     batches: Bytes,
 ) -> Result<Response, DataError> {
     use ChangeError::{Busy, Closed, Fenced, LeaseExpired, NotOwner};
 
-    if StreamRole::of(key.stream) != StreamRole::Log {
+    if StreamRole::of(key.stream.0) != StreamRole::Log {
         return Err(DataError::NotALog);
     }
     let partition = port.find_to_append(key)?;
     port.check_role(&partition, Default::default(), 0)?;
-    let is_closed = port.service.assignments.restoring.contains(key.stream);
+    let is_closed = port.service.assignments.restoring.contains(key.stream.0);
     let times = if is_closed { AppendTimes::Original } else { AppendTimes::New };
     match transfer::import(&partition, Offset(start), batches, times).await {
         Ok(()) => port.bounds(key, true).await.map(Response::Bounds),

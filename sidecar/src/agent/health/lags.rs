@@ -11,7 +11,6 @@ use palisade_sidecar_metadata::wire::session::MetadataPoint;
 use palisade_sidecar_metadata::wire::session::health::{LISTED_LAGS_MAX, PartitionLag, PeerLag};
 use tokio::time::Instant;
 
-use crate::agent::assignments::apply::partition_id;
 use crate::agent::assignments::state::Assignments;
 use crate::agent::disk_usage::id_of;
 
@@ -48,7 +47,7 @@ fn list(assignments: &Assignments, engine: &Engine) -> Vec<(u32, PartitionLag)> 
     let own = engine.config().coordinator.map(|coordinator| coordinator.node.get());
     let mut unmeasured = Vec::new();
     for grant in assignments.inbox().held() {
-        let id = partition_id(grant.partition);
+        let id = grant.partition;
         let owned = engine.partition(&id).and_then(|partition| partition.epoch());
         if owned.is_none_or(|epoch| epoch < Epoch::from_packed(grant.epoch)) {
             let partition = id_of(id);

@@ -11,7 +11,6 @@ use palisade_sidecar_metadata::wire::frame::{HELLO_BYTES_MAX, MESSAGE_BYTES_MAX,
 use palisade_sidecar_metadata::wire::pre_vote::{
     Consents, PARTITIONS_MAX, PreVote, PreVoteAccepted, Questions,
 };
-use palisade_sidecar_metadata::wire::session::PartitionKey;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
@@ -123,8 +122,7 @@ async fn exchange(
     stream.check_server(&peers.name_of(to))?;
     send(&mut stream, &PreVote { cluster: own.cluster, to }).await?;
     let PreVoteAccepted = receive(&mut stream, HELLO_BYTES_MAX).await?;
-    let key = |(id, _): &Question| PartitionKey { stream: id.stream.0, index: id.index.0 };
-    send(&mut stream, &Questions(questions.iter().map(key).collect())).await?;
+    send(&mut stream, &Questions(questions.iter().map(|(id, _)| *id).collect())).await?;
     let Consents(consents) = receive(&mut stream, MESSAGE_BYTES_MAX).await?;
     Ok(consents)
 }

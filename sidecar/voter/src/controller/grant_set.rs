@@ -3,16 +3,17 @@
 //! A session starts with the full set, and later pushes carry only differences. Metadata points
 //! strictly increase within a session.
 
+use palisade_engine::id::PartitionId;
 use std::collections::BTreeMap;
 
 use palisade_sidecar_metadata::wire::session::{
-    GRANTS_PER_PUSH_MAX, GrantChange, GrantFrame, MetadataPoint, PartitionKey, Push, Revocation,
+    GRANTS_PER_PUSH_MAX, GrantChange, GrantFrame, MetadataPoint, Push, Revocation,
 };
 
 /// The grants that have been pushed in one session.
 #[derive(Debug, Default)]
 pub struct GrantSet {
-    held: BTreeMap<PartitionKey, GrantFrame>,
+    held: BTreeMap<PartitionId, GrantFrame>,
     pushed: Option<MetadataPoint>,
 }
 
@@ -38,7 +39,7 @@ impl GrantSet {
     pub fn change(
         &mut self,
         at: MetadataPoint,
-        changes: impl IntoIterator<Item = (PartitionKey, Option<GrantFrame>)>,
+        changes: impl IntoIterator<Item = (PartitionId, Option<GrantFrame>)>,
     ) -> Vec<Push> {
         let before = self.pushed.replace(at);
         assert!(before < Some(at));
@@ -132,7 +133,8 @@ fn numbered(at: MetadataPoint, parts: Vec<GrantChange>) -> Vec<Push> {
 
 #[cfg(test)]
 mod tests {
-    use palisade_sidecar_metadata::wire::session::{Policy, Replica, Retention};
+    use palisade_sidecar_metadata::state::Policy;
+    use palisade_sidecar_metadata::wire::session::{Replica, Retention};
 
     use super::*;
 
@@ -142,7 +144,7 @@ mod tests {
 
     fn grant(index: u32, epoch: u64) -> GrantFrame {
         GrantFrame {
-            partition: PartitionKey { stream: 1, index },
+            partition: PartitionId::new(1, index),
             stream_name: "s".to_owned(),
             epoch,
             replicas: vec![Replica { node: 1, storage_id: 9 }],
@@ -157,8 +159,8 @@ mod tests {
         }
     }
 
-    fn granted(index: u32, epoch: u64) -> (PartitionKey, Option<GrantFrame>) {
-        (PartitionKey { stream: 1, index }, Some(grant(index, epoch)))
+    fn granted(index: u32, epoch: u64) -> (PartitionId, Option<GrantFrame>) {
+        (PartitionId::new(1, index), Some(grant(index, epoch)))
     }
 
     #[test]

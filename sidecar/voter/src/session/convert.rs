@@ -1,12 +1,11 @@
 //! Converts between the types of the metadata and the types on the wire.
 
+use palisade_engine::id::PartitionId as EngineId;
 use palisade_sidecar_metadata::state::{
-    Epoch, GrantView, NodeId, PartitionId, Policy as StatePolicy, ReplicaSet, StorageId,
-    StreamSettings, View,
+    Epoch, GrantView, NodeId, PartitionId, ReplicaSet, StorageId, StreamSettings, View,
 };
 use palisade_sidecar_metadata::wire::session::{
-    GrantFrame, LogPlace, MetadataPoint, PartitionKey, Policy, Replica, Retention, SealSet,
-    TermReport,
+    GrantFrame, LogPlace, MetadataPoint, Replica, Retention, SealSet, TermReport,
 };
 
 use crate::controller::{ReportedTerm, ReportedTerms};
@@ -29,7 +28,7 @@ pub(super) fn frame_of(grant: GrantView) -> GrantFrame {
         epoch: grant.epoch.packed(),
         replicas: replicas_of(&descriptor.replica_set),
         ack_quorum: descriptor.ack_quorum,
-        policy: policy_of(grant.policy),
+        policy: grant.policy,
         loss_generation: descriptor.loss_generation,
         seal_sets: descriptor
             .seal_sets
@@ -80,22 +79,14 @@ pub(super) fn point_of(view: &View) -> MetadataPoint {
     MetadataPoint { lineage: view.lineage, index: view.index }
 }
 
-/// Converts a partition's id to its key on the wire.
-pub(super) fn key_of(id: PartitionId) -> PartitionKey {
-    PartitionKey { stream: id.stream.as_u128(), index: id.index }
+/// Converts a partition's id in the metadata to the one that nodes use.
+pub(super) fn key_of(id: PartitionId) -> EngineId {
+    EngineId::new(id.stream.as_u128(), id.index)
 }
 
-/// Converts a partition's key on the wire to its id.
-pub(super) fn id_of(key: PartitionKey) -> PartitionId {
-    PartitionId { stream: uuid::Uuid::from_u128(key.stream), index: key.index }
-}
-
-fn policy_of(policy: StatePolicy) -> Policy {
-    match policy {
-        StatePolicy::FailClosed => Policy::FailClosed,
-        StatePolicy::ServeSettled => Policy::ServeSettled,
-        StatePolicy::SelfElect => Policy::SelfElect,
-    }
+/// Converts the id that nodes use to the one in the metadata.
+pub(super) fn id_of(key: EngineId) -> PartitionId {
+    PartitionId { stream: uuid::Uuid::from_u128(key.stream.0), index: key.index.0 }
 }
 
 fn retention_of(settings: StreamSettings) -> Retention {

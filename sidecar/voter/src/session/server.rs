@@ -19,7 +19,7 @@ use palisade_sidecar_metadata::status::{
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::timings::Timings;
 use palisade_sidecar_metadata::wire::session::{
-    FromVoter, GrantFrame, Leader, MetadataPoint, NotLeading, PartitionKey,
+    FromVoter, GrantFrame, Leader, MetadataPoint, NotLeading,
 };
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
@@ -340,7 +340,7 @@ impl SessionContext {
     pub(super) fn stray_replicas(
         &self,
         node: NodeId,
-        copies: Vec<PartitionKey>,
+        copies: Vec<palisade_engine::id::PartitionId>,
     ) -> Vec<GrantFrame> {
         let view = self.role.view();
         let control = lock(&self.control);

@@ -11,6 +11,7 @@ use futures_util::future::join_all;
 use palisade_cli::{
     AdminArgs, PartitionShowArgs, TransactionAbortArgs, TransactionAssignArgs, TransactionCommand,
 };
+use palisade_engine::id::PartitionId;
 use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::Clock;
 use palisade_process::outcome::{AnsweredRefusal, Outcome};
@@ -19,7 +20,6 @@ use palisade_sidecar::client::{
     TransactionSummary,
 };
 use palisade_sidecar_metadata::state::{StreamRole, TRANSACTIONS_STREAM};
-use palisade_sidecar_metadata::wire::session::PartitionKey;
 use palisade_sidecar_metadata::wire::transactions::Fate;
 use serde::Serialize;
 use tokio::time::timeout;
@@ -187,7 +187,7 @@ pub(crate) async fn abort_in_partition(
     let (stream, index) = args.partition.rsplit_once('/').ok_or_else(missing)?;
     let index = index.parse().ok().ok_or_else(missing)?;
     let calls = connect(&args.admin).await?;
-    let key = PartitionKey { stream: calls.0.owners(stream).await.map_err(refused)?.stream, index };
+    let key = PartitionId::new(calls.0.owners(stream).await.map_err(refused)?.stream, index);
     let mut aborted = Vec::new();
     // An owner lists only its oldest open transactions, so each round may uncover more.
     let running = loop {
@@ -225,14 +225,14 @@ pub(crate) async fn abort_in_partition(
 async fn abort_listed(
     calls: &TransactionCalls,
     stream: &str,
-    key: PartitionKey,
+    key: PartitionId,
     aborted: &mut Vec<Aborted>,
 ) -> Result<Option<TransactionSummary>, ClientError> {
     // A coordinator forgets a transaction only after its end. So one that is open here both before
     // and after the listing, but is not listed, will never end.
-    let before = calls.open_in(stream, key.index).await?;
+    let before = calls.open_in(stream, key.index.0).await?;
     let listed = calls.list().await?;
-    let mut open = calls.open_in(stream, key.index).await?;
+    let mut open = calls.open_in(stream, key.index.0).await?;
     open.retain(|transaction| before.contains(transaction));
     let mut running = None;
     for (id, first_offset) in open {

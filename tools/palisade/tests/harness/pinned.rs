@@ -1,6 +1,7 @@
 //! A raw connection to one node. Unlike the real client, it never looks for another owner, retries
 //! or gives up on a silent node, so the test sees every response of that node.
 
+use palisade_engine::id::PartitionId;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
@@ -8,7 +9,6 @@ use palisade_sidecar_metadata::wire::data::{
     AppendRequest, DataError, Durability, Request, Response, head, split,
 };
 use palisade_sidecar_metadata::wire::hello::{Hello, HelloAnswer};
-use palisade_sidecar_metadata::wire::session::PartitionKey;
 
 use crate::harness::history::batch_of;
 use crate::harness::{Cluster, TIMEOUT};
@@ -23,7 +23,7 @@ const OTHER_REQUEST: u64 = 2;
 /// records.
 pub struct Pinned {
     socket: TcpStream,
-    partition: PartitionKey,
+    partition: PartitionId,
     unanswered: usize,
     refusals: Vec<DataError>,
 }
@@ -39,7 +39,7 @@ impl Pinned {
         let socket = TcpStream::connect(cluster.address(node)).unwrap();
         socket.set_nodelay(true).unwrap();
         socket.set_read_timeout(Some(TIMEOUT)).unwrap();
-        let partition = PartitionKey { stream, index: 0 };
+        let partition = PartitionId::new(stream, 0);
         let mut pinned = Pinned { socket, partition, unanswered: 0, refusals: Vec::new() };
         pinned.send(OTHER_REQUEST, &Request::Hello(Hello::of_client("pinned", None)), &[]);
         let answer = pinned.receive();

@@ -3,14 +3,13 @@
 use std::sync::Arc;
 
 use super::queues::check_retention;
-use super::streams::allows_self_elect;
 use super::{PARTITIONS_MAX, check_version};
 use crate::state::command::{AlterStream, CreateStream, GrowStream, STREAM_PARTITIONS_MAX};
 use crate::state::id::PartitionId;
 use crate::state::outcome::Done;
 use crate::state::queues::StreamRole;
 use crate::state::refusal::Refusal;
-use crate::state::stream::{Partition, Policy, Reason, Stream, StreamSettings};
+use crate::state::stream::{Partition, Reason, Stream, StreamSettings};
 use crate::state::view::View;
 
 impl View {
@@ -27,7 +26,7 @@ impl View {
         let replicas = stream.replicas;
         let ack_quorum = stream.ack_quorum;
         let policy = alter.policy.unwrap_or(stream.policy);
-        if policy == Policy::SelfElect && !allows_self_elect(replicas, ack_quorum) {
+        if !policy.is_possible_with(replicas, ack_quorum) {
             return Err(Refusal::SelfElectNotAllowed { replicas, ack_quorum });
         }
         let is_other_policy = policy != stream.policy;

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use super::elections::changed;
-use super::streams::allows_self_elect;
 use crate::state::command::Moved;
 use crate::state::id::{Epoch, NodeId, PartitionId, StorageId};
 use crate::state::node::Duty;
@@ -233,7 +232,7 @@ impl View {
             self.stream(partition_id.stream).is_some_and(|stream| self.has_automatic_policy(stream))
         };
         if policy == Policy::SelfElect
-            && !allows_self_elect(copies, ack_quorum)
+            && !Policy::SelfElect.is_possible_with(copies, ack_quorum)
             && !is_repair
             && !is_automatic()
         {

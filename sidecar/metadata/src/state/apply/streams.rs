@@ -255,25 +255,12 @@ impl View {
     }
 }
 
-impl Policy {
-    /// Returns the policy of a stream that names none: `self-elect` if the replicas can elect an
-    /// owner without any one of them, and otherwise `serve-settled`.
-    #[must_use]
-    pub fn default_for(replicas: u8, ack_quorum: u8) -> Policy {
-        if allows_self_elect(replicas, ack_quorum) {
-            Policy::SelfElect
-        } else {
-            Policy::ServeSettled
-        }
-    }
-}
-
 impl Descriptor {
     /// Applies the stream's policy as far as the replica set allows, and lists the successors in
     /// order.
     pub(super) fn follow(&mut self, policy: Policy) {
         let replicas = u8::try_from(self.replica_set.len()).unwrap_or(u8::MAX);
-        let may_self_elect = allows_self_elect(replicas, self.ack_quorum);
+        let may_self_elect = Policy::SelfElect.is_possible_with(replicas, self.ack_quorum);
         self.policy = match policy {
             Policy::SelfElect if !may_self_elect => Policy::ServeSettled,
             policy => policy,
@@ -302,7 +289,7 @@ pub(super) fn check_shape(create: &CreateStream) -> Result<(), Refusal> {
     if !(1..=replicas.max(1)).contains(&ack_quorum) {
         return Err(Refusal::BadAckQuorum { ack_quorum, replicas });
     }
-    if create.policy == Policy::SelfElect && !allows_self_elect(replicas, ack_quorum) {
+    if !create.policy.is_possible_with(replicas, ack_quorum) {
         return Err(Refusal::SelfElectNotAllowed { replicas, ack_quorum });
     }
     Ok(())
@@ -313,14 +300,6 @@ pub(super) fn check_replica_count(replicas: u8) -> Result<(), Refusal> {
         return Ok(());
     }
     Err(Refusal::BadReplicas { replicas: replicas.into(), least: 1, most: REPLICAS_MAX.into() })
-}
-
-/// Enough replicas must remain after one is lost (`PROTOCOL.md` 24).
-pub(super) fn allows_self_elect(replicas: u8, ack_quorum: u8) -> bool {
-    let replicas = u16::from(replicas);
-    let ack_quorum = u16::from(ack_quorum);
-    let seal = (replicas + 1).saturating_sub(ack_quorum);
-    ack_quorum.max(seal) < replicas
 }
 
 /// Derives a uuid from the cluster id and a counter that never decreases.

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use futures_util::future::try_join_all;
+use palisade_engine::id::PartitionId;
 use palisade_engine::transactions::TransactionId;
 use palisade_sidecar::client::{
     ClientError, Decision, Transaction, TransactionCalls, TransactionClient,
 };
-use palisade_sidecar_metadata::wire::session::PartitionKey;
 use tokio::time::{sleep, timeout};
 
 use super::books::Books;
@@ -185,7 +185,7 @@ impl<'a> Teller<'a> {
         let calls = TransactionCalls(self.books.client.clone());
         if let Some((id, decision)) = self.ended {
             let stream = self.books.client.owners(INPUT.stream).await.ok()?.stream;
-            let key = PartitionKey { stream, index: INPUT.partition };
+            let key = PartitionId::new(stream, INPUT.partition);
             // A user who may only produce and consume is refused.
             drop(calls.end_in(INPUT.stream, key, id, decision).await);
         }
