@@ -29,6 +29,11 @@ impl Reading {
         Reading { boottime: self.boottime + duration, monotonic_raw: self.monotonic_raw + duration }
     }
 
+    /// Returns the later value of each clock.
+    pub(super) fn or_later(self, other: Reading) -> Reading {
+        Reading::new(self.boottime.max(other.boottime), self.monotonic_raw.max(other.monotonic_raw))
+    }
+
     /// Returns the time that has certainly passed since `earlier`.
     #[must_use]
     pub fn since(self, earlier: Reading) -> Duration {

@@ -94,7 +94,8 @@ pub struct LeaseTable {
 struct NodeLease {
     incarnation: u64,
     /// The start of the leader's wait. It is never before the holder sent the last renewal that was
-    /// granted.
+    /// granted. It never moves back, because the node may miss the answer to a renewal, and keep a
+    /// longer lease from an earlier leader.
     counted_from: Reading,
     heard: Reading,
     is_registered: bool,
@@ -163,6 +164,7 @@ impl LeaseTable {
             is_registered: true,
             is_connected: true,
             is_condemned,
+            counted_from: lease.counted_from.or_later(now),
             ..NodeLease::unregistered(run, now)
         };
     }
@@ -172,7 +174,9 @@ impl LeaseTable {
     pub fn adopt(&mut self, run: Run, now: Reading) {
         let known = self.nodes.get(&run.node);
         if self.is_leading() && known.is_none_or(|lease| lease.incarnation < run.incarnation) {
-            self.nodes.insert(run.node, NodeLease::unregistered(run, now));
+            let counted_from = known.map_or(now, |lease| lease.counted_from.or_later(now));
+            let lease = NodeLease { counted_from, ..NodeLease::unregistered(run, now) };
+            self.nodes.insert(run.node, lease);
         }
     }
 
@@ -202,13 +206,17 @@ impl LeaseTable {
         if !lease.is_registered {
             return Err(NotRenewed::NotRegistered);
         }
-        lease.counted_from = now;
+        lease.counted_from = lease.counted_from.or_later(now);
         lease.heard = now;
         lease.is_suspected = false;
         Ok(())
     }
 
     /// Checks every lease. `confirmed` is the start of the latest successful leader check.
+    ///
+    /// # Panics
+    ///
+    /// If it would declare an incarnation gone whose lease may be valid, which is a bug.
     pub fn tick(&mut self, now: Reading, confirmed: Reading) -> Decision {
         let mut decision = Decision::default();
         if !self.is_leading() {
@@ -228,6 +236,8 @@ impl LeaseTable {
             return decision;
         }
         for (node, lease) in self.nodes.iter_mut().filter(|(_, lease)| is_expired(lease)) {
+            let waited = now.since(lease.counted_from);
+            assert!(waited > self.rules.lease, "n{node} is gone only after its lease: {waited:?}");
             lease.is_condemned = true;
             decision.gone.push(Run { node: *node, incarnation: lease.incarnation });
         }

@@ -44,6 +44,22 @@ fn tick_through(
     gone
 }
 
+/// The node never gets an answer, so it keeps the lease of 20 s that the previous leader granted.
+#[test]
+fn request_does_not_shorten_the_wait_for_a_longer_lease_of_an_earlier_leader() {
+    for renews in [false, true] {
+        let mut table = LeaseTable::new(RULES);
+        table.lead(1, at(0).after(Duration::from_secs(16)), [run(1)].into_iter());
+
+        table.register(run(1), at(0));
+        if renews {
+            table.renew(run(1), at(0)).unwrap();
+        }
+
+        assert_eq!(tick_through(&mut table, 0..30_000, &[]), [(20_250, 1)]);
+    }
+}
+
 #[test]
 fn a_silent_node_is_suspected_early_and_gone_only_after_the_drift_margin() {
     let mut table = leader(10, 0);
