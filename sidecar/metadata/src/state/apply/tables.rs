@@ -34,6 +34,7 @@ impl View {
         let stream = self.streams.get_mut(&id.stream).expect("looked up");
         let stream = Arc::make_mut(stream);
         let place = stream.partitions.get_mut(id.index as usize).expect("looked up");
+        assert_follows(id, place, &next);
         self.derived.remove(id, place);
         self.derived.add(id, &next);
         std::mem::replace(place, Arc::new(next))
@@ -63,6 +64,14 @@ impl View {
         }
         self.derived = derived;
     }
+}
+
+/// Fencing relies on these, so a voter must stop rather than store a partition that breaks one.
+fn assert_follows(id: PartitionId, before: &Partition, next: &Partition) {
+    let (old, new) = (&before.descriptor, &next.descriptor);
+    assert!(next.epoch >= before.epoch, "the epoch of {id} never decreases");
+    assert!(new.term >= old.term, "the term of {id} never decreases");
+    assert!(new.loss_generation >= old.loss_generation, "{id} never forgets an accepted loss");
 }
 
 impl Derived {
