@@ -3,6 +3,7 @@
 mod cleanup;
 pub(crate) mod configs;
 pub(crate) mod definitions;
+mod refusal_code;
 pub(crate) mod topic_config;
 pub(crate) mod topics;
 
@@ -14,6 +15,7 @@ use palisade_sidecar::admin::{
 use tokio::time::sleep;
 
 use self::definitions::invalid;
+use self::refusal_code::RefusalCode;
 use crate::cluster::Cluster;
 use crate::lists::in_parallel;
 use crate::wire::{ErrorCode, Failure};
@@ -107,8 +109,8 @@ where
 
 fn is_transient(answer: &AdminAnswer) -> bool {
     matches!(answer, AdminAnswer::Refused { reason, live, needed, .. }
-        if code_of(reason) == ErrorCode::REQUEST_TIMED_OUT
-            && (live >= needed || reason != "no_majority"))
+        if RefusalCode::of(reason).error_code() == ErrorCode::REQUEST_TIMED_OUT
+            && (live >= needed || RefusalCode::of(reason) != RefusalCode::NoMajority))
 }
 
 fn outcome(answer: &AdminAnswer) -> Result<(), Failure> {
@@ -125,7 +127,7 @@ fn outcome(answer: &AdminAnswer) -> Result<(), Failure> {
             "the outcome is unknown; `palisade op show {operation_id}` looks it up"
         ))),
         AdminAnswer::Refused { reason, live, needed, missing, .. }
-            if live < needed && reason == "no_majority" =>
+            if live < needed && RefusalCode::of(reason) == RefusalCode::NoMajority =>
         {
             Err(unavailable(format!(
                 "the metadata majority is lost, so nothing was changed (voters: {live} live, \
@@ -133,33 +135,16 @@ fn outcome(answer: &AdminAnswer) -> Result<(), Failure> {
                 missing.join(", ")
             )))
         }
-        AdminAnswer::Refused { reason, message, .. } => Err(match reason.as_str() {
-            "bad_ack_quorum" | "bad_min_replicas" => invalid("min.insync.replicas", message),
-            "self_elect_not_allowed" => invalid(
+        AdminAnswer::Refused { reason, message, .. } => Err(match RefusalCode::of(reason) {
+            RefusalCode::BadAckQuorum | RefusalCode::BadMinReplicas => {
+                invalid("min.insync.replicas", message)
+            }
+            RefusalCode::SelfElectNotAllowed => invalid(
                 "palisade.majority.policy",
                 format!("expected fail-closed or serve-settled, because {message}"),
             ),
-            _ => code_of(reason).because(message),
+            code => code.error_code().because(message),
         }),
-    }
-}
-
-fn code_of(reason: &str) -> ErrorCode {
-    match reason {
-        "no_majority" | "no_leader" | "busy" | "stopping" | "change_under_way" => {
-            ErrorCode::REQUEST_TIMED_OUT
-        }
-        "voters_too_old" => ErrorCode::UNSUPPORTED_VERSION,
-        "stream_exists" => ErrorCode::TOPIC_ALREADY_EXISTS,
-        "stream_not_found" => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-        "bad_name" => ErrorCode::INVALID_TOPIC_EXCEPTION,
-        "bad_partition_count" | "partitions_only_grow" => ErrorCode::INVALID_PARTITIONS,
-        "too_few_nodes" | "too_few_hosts" | "replicas_not_served" => {
-            ErrorCode::INVALID_REPLICATION_FACTOR
-        }
-        "bad_replicas" | "shared_host" | "node_not_found" => ErrorCode::INVALID_REPLICA_ASSIGNMENT,
-        "bad_compaction" | "node_too_old" | "out_of_bounds" => ErrorCode::INVALID_CONFIG,
-        _ => ErrorCode::POLICY_VIOLATION,
     }
 }
 
