@@ -11,6 +11,8 @@ const RELEASE: &str = env!("CARGO_PKG_VERSION");
 
 const SOURCES: &[&str] = &[
     "src",
+    "admin/src",
+    "client/src",
     "metadata/src",
     "voter/src",
     "../engine/src",

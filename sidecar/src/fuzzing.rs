@@ -1,13 +1,13 @@
 //! Entry points for `tests/fuzz` into parsers that are private. Each panics on a finding.
 
+use palisade_sidecar_admin::token_of;
 use std::collections::BTreeMap;
 
-use axum::http::{HeaderValue, header};
+use hyper::header::{self, HeaderValue};
 use palisade_sidecar_metadata::wire::{session, users};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::admin::guard::token_of;
 use crate::agent::directory::identity::NodeIdentity;
 use crate::agent::directory::{history, state_file};
 

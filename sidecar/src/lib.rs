@@ -78,19 +78,16 @@
 
 // The supported API: these modules and the names that are re-exported below.
 pub mod admin;
-pub mod client;
 pub mod net;
 pub mod recovery;
 pub mod security;
 pub mod types;
 
-// The implementation. Outside tests, a module imports only modules to its right:
-// types > agent, voter > client > admin.
+// The implementation.
 mod agent;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;
-mod sync_future;
 mod voter;
 
 #[doc(inline)]
@@ -99,6 +96,8 @@ pub use agent::{
     NodeAgent, NodeConfig, NodeError, NodeTransactions, Routes, RoutingTable, SimulatedNode,
     StopReport, StreamRoute, kafka_coordinator_partition,
 };
+#[doc(inline)]
+pub use palisade_client as client;
 #[doc(inline)]
 pub use palisade_sidecar_metadata::timings::Timings;
 #[doc(inline)]

@@ -23,7 +23,8 @@ pub use palisade_sidecar_metadata::status::node::{
 #[doc(inline)]
 pub use palisade_sidecar_metadata::status::{
     Consumers, DataLoad, Finding, GroupSummary, Job, Load, Majority, Membership, MetadataLoad,
-    PolicyShape, QueueSummary, Severity, VoterChange, VoterStatus,
+    PolicyShape, QueueSummary, ReplicaCopy, ReplicaState, ReplicaStatus, Severity, Tolerance,
+    VoterChange, VoterStatus,
 };
 #[doc(inline)]
 pub use palisade_sidecar_metadata::wire::{
@@ -33,5 +34,3 @@ pub use palisade_sidecar_metadata::wire::{
     session::MetadataPoint,
     transactions::{Claim, JoinedPartition},
 };
-#[doc(inline)]
-pub use palisade_sidecar_voter::member::{ReplicaCopy, ReplicaState, ReplicaStatus, Tolerance};

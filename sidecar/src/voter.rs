@@ -3,12 +3,11 @@
 
 use futures_util::future::BoxFuture;
 use palisade_engine::io::{UnflushedSyncs, raise_open_files};
+use palisade_sidecar_admin::{AdminServer, VoterAdmin};
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::host::net::Listener;
 use palisade_sidecar_voter::member::{MetadataRole, StartError, VoterConfig};
 use palisade_sidecar_voter::session::SessionServer;
-
-use crate::admin::{AdminServer, VoterAdmin};
 
 /// A running voter: one member of the Raft group that stores the cluster's metadata.
 ///

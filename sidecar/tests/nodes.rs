@@ -1,15 +1,14 @@
 //! Tests nodes with three voters over real sockets and disks: appends and reads, lease expiry, and
 //! majority loss.
 
+use palisade_sidecar_admin::{AdminServer, VoterAdmin};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::harness::cluster::{Cluster, append, append_retrying, batch, read_all};
 use crate::harness::losing_proxy::LosingProxy;
 use crate::harness::{TIMEOUT, TWO_SECONDS, admit, create, timings, until};
-use palisade_sidecar::admin::{
-    AdminAnswer, AdminClient, AdminServer, CreateStreamRequest, VoterAdmin,
-};
+use palisade_sidecar::admin::{AdminAnswer, AdminClient, CreateStreamRequest};
 use palisade_sidecar::client::{
     AppendOptions, ClientError, DataClient, DataClientConfig, DataError, Producer, ProducerClient,
 };

@@ -2,7 +2,9 @@
 //!
 //! Neither thread is a shard. The lease thread only renews the lease, so load cannot delay it.
 
+use palisade_sidecar_admin::AdminServer;
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -41,8 +43,6 @@ use super::sync::lock;
 use super::users::UserCopy;
 use super::wiring::Components;
 use super::{health, self_election};
-use crate::admin::AdminServer;
-use crate::sync_future::SyncFuture;
 
 /// How long a stopping node waits for its clients to receive their responses.
 const RESPONSE_DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -349,7 +349,7 @@ impl NodeAgent {
         target: LabelTarget,
         labels: &'a [(&'a str, Option<&'a str>)],
         deadline: Duration,
-    ) -> SyncFuture<'a, Result<(), LabelError>> {
+    ) -> Pin<Box<dyn Future<Output = Result<(), LabelError>> + Send + Sync + 'a>> {
         Box::pin(async move {
             let changes =
                 labels.iter().map(|(key, value)| ((*key).to_owned(), value.map(str::to_owned)));

@@ -9,66 +9,16 @@ use palisade_sidecar_metadata::state::{
     Node, NodeId, Partition, PartitionId, Policy, Refusal, View, name,
 };
 use palisade_sidecar_metadata::status::{
-    MajorityView, QuorumStatus, VoterStatus, describe_impact, partitions_of,
+    Fate, MajorityView, Outlook, QuorumStatus, ReplicaState, StreamOutlook, VoterStatus,
+    describe_impact, partitions_of,
 };
-use serde::{Deserialize, Serialize};
 
-use crate::member::{ClusterHealth, ReplicaState, VoterState, VoterStates};
+use crate::member::{ClusterHealth, VoterState, VoterStates};
 
 /// The maximum age of metadata from which conclusions are drawn.
 const AGE_MS_MAX: u64 = 5000;
 /// The retry delay while a node's report is missing. Reports arrive about this often.
 const REPORT_RETRY_AFTER_MS: u64 = 500;
-
-/// The effect of a failure on appends to a partition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Fate {
-    /// The owner continues.
-    GoesOn,
-    /// The metadata leader makes another replica the owner.
-    Moves,
-    /// A replica elects itself, because the metadata majority is lost.
-    ElectsItself,
-    /// The owner continues until its lease expires.
-    UntilLeaseEnds,
-    /// Enough replicas are live, but no owner can be elected without the metadata majority.
-    Waits,
-    /// Too few replicas are live. The partition recovers when they return.
-    Stops,
-}
-
-/// The predicted state of the cluster without some of its processes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Outlook {
-    /// The voters and nodes that are assumed to be lost.
-    pub lost: Vec<String>,
-    /// Whether metadata changes could still be committed.
-    pub majority_held: bool,
-    /// The number of voters that would be live.
-    pub live: usize,
-    /// The number of voters that a majority needs.
-    pub needed: usize,
-    /// Descriptions of the operations that would continue.
-    pub continues: Vec<String>,
-    /// Descriptions of the operations that would be unavailable.
-    pub stops: Vec<String>,
-    /// The effect on each stream.
-    pub streams: Vec<StreamOutlook>,
-    /// The age of the metadata behind this prediction.
-    pub age_ms: u64,
-}
-
-/// One stream of an [`Outlook`].
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StreamOutlook {
-    /// The stream's name.
-    pub stream: String,
-    /// The stream's behaviour while the metadata majority is lost.
-    pub policy: Policy,
-    /// The number of partitions with each effect.
-    pub partitions: BTreeMap<Fate, u32>,
-}
 
 /// Predicts what would continue and what would stop if these voters and nodes were lost now. It
 /// uses only the metadata; `GET /v1/explain` also uses the nodes' reports on lag and disks.

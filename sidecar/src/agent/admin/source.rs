@@ -1,6 +1,7 @@
 //! The node's [`AdminSource`]. It reports the node's own state and its view of the quorum, and
 //! forwards changes to a voter.
 
+use palisade_sidecar_admin::{AdminSource, BoxFuture, Readiness, Ready};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -22,8 +23,8 @@ use super::metrics;
 use super::refusal_cache::RefusalCache;
 use super::status::node_status;
 use crate::admin::{
-    AdminAnswer, AdminClient, AdminError, AdminSource, BoxFuture, ChangeRequest, ConfigureRequest,
-    CreateQueueRequest, MetricsText, NodeEntry, Page, Readiness, Ready, StatusReport, UserRequest,
+    AdminAnswer, AdminClient, AdminError, ChangeRequest, ConfigureRequest, CreateQueueRequest,
+    MetricsText, NodeEntry, Page, StatusReport, UserRequest,
 };
 use crate::agent::health;
 use crate::agent::lifecycle::Phase;

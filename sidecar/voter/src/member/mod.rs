@@ -26,7 +26,7 @@ mod start;
 
 pub use config::{StartError, VoterConfig};
 pub use diagnostics::examine::DRILL_MAX;
-pub use health::{ClusterHealth, ReplicaCopy, ReplicaState, ReplicaStatus, Tolerance};
+pub use health::ClusterHealth;
 pub(crate) use health::{Fault, FaultTimes, Outage, offline_replicas};
 pub(crate) use leadership::fitness;
 pub(crate) use membership::safety::{VoterState, VoterStates};

@@ -1,24 +1,24 @@
 //! Derives the state of each replica from the metadata and the nodes' reports. No I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use palisade_sidecar_metadata::state::{
     Duty, Epoch, Node, NodeId, Partition, PartitionId, Stream, View,
 };
-use palisade_sidecar_metadata::status::PolicyShape;
+use palisade_sidecar_metadata::status::{
+    PolicyShape, ReplicaCopy, ReplicaState, ReplicaStatus, Tolerance,
+};
 use palisade_sidecar_metadata::wire::routes::OutOfSync;
 use palisade_sidecar_metadata::wire::session::MetadataPoint;
 use palisade_sidecar_metadata::wire::session::health::{
     DiskCondition, HealthReport, PartitionLag, PeerLag,
 };
-use serde::{Deserialize, Serialize};
 
 use super::fault_times::FaultTimes;
 use super::outages::Outage;
-use super::tolerance::{Calculator, Tolerance};
+use super::tolerance::Calculator;
 use crate::controller::Conditions;
 
 /// Lag of this duration counts as a fault. Shorter lag follows every election and every restart.
@@ -28,97 +28,6 @@ pub(super) const LASTING_LAG_MS: u64 = 4000;
 const ELECTION_GRACE_MS: u64 = 2000;
 /// Beyond this many single replicas, [`OutOfSync`] names their nodes.
 const OUT_OF_SYNC_MAX: usize = 8192;
-
-/// Whether a replica could acknowledge an append now, and if not, why.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum ReplicaState {
-    /// The replica is the owner, or has every record that the owner had two seconds ago.
-    InSync,
-    /// The owner reaches the replica, but it lacks records that are older than that.
-    Behind,
-    /// The replica's node is running, but the owner cannot reach it.
-    Unreachable,
-    /// The disk of the replica's node does not respond.
-    DiskStalled,
-    /// The replica is offline because of a fault, which the status names.
-    Failed,
-    /// The replica's node is gone, or has not opened its replicas yet.
-    NodeAway,
-    /// The replica's node or the owner has sent no current report about it.
-    #[serde(other)]
-    Unknown,
-}
-
-impl fmt::Display for ReplicaState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            ReplicaState::InSync => "in sync",
-            ReplicaState::Behind => "behind",
-            ReplicaState::Unreachable => "unreachable",
-            ReplicaState::DiskStalled => "disk stalled",
-            ReplicaState::Failed => "failed",
-            ReplicaState::NodeAway => "node away",
-            ReplicaState::Unknown => "unknown",
-        })
-    }
-}
-
-/// One replica of a partition.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct ReplicaStatus {
-    /// The name of its node.
-    pub node: String,
-    /// Its state.
-    pub state: ReplicaState,
-    /// The number of records that it lacks, if it is not in sync and the owner knows the number.
-    pub lag_records: Option<u64>,
-    /// The milliseconds since it was last caught up, if it is not in sync and the owner knows that.
-    pub lag_ms: Option<u64>,
-}
-
-impl fmt::Display for ReplicaStatus {
-    /// Formats the status, such as `n3 (behind: 120 records, 4.5 s)`.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ({}", self.node, self.state)?;
-        if let Some(lag_ms) = self.lag_ms {
-            let records = self.lag_records.map(|records| format!("{records} records, "));
-            write!(
-                f,
-                ": {}{}.{} s",
-                records.unwrap_or_default(),
-                lag_ms / 1000,
-                lag_ms / 100 % 10
-            )?;
-        }
-        f.write_str(")")
-    }
-}
-
-/// A new replica that a rebuild or a move is copying.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct ReplicaCopy {
-    /// `STREAM/NUMBER`.
-    pub partition: String,
-    /// The name of the node that receives it.
-    pub node: String,
-    /// How many of the owner's offsets it has.
-    pub copied_records: u64,
-    /// How many offsets the owner's log spans.
-    pub total_records: u64,
-}
-
-impl fmt::Display for ReplicaCopy {
-    /// Formats the progress, such as `n4 has 45 % (450 of 1000 records)`.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ReplicaCopy { node, copied_records, total_records, .. } = self;
-        let percent = copied_records.saturating_mul(100).checked_div(*total_records).unwrap_or(100);
-        write!(f, "{node} has {percent} % ({copied_records} of {total_records} records)")
-    }
-}
 
 /// The health of the nodes and replicas at one instant.
 #[derive(Debug)]
@@ -320,12 +229,9 @@ impl ClusterHealth {
         let learners =
             owner.and_then(|it| self.reports.get(&it)).into_iter().flat_map(|it| &it.learners);
         let copies = learners.filter(|learner| learner.partition == id).filter_map(|learner| {
-            Some(ReplicaCopy {
-                partition: format!("{}/{}", self.view.stream(id.stream)?.name, id.index),
-                node: self.view.node_name(NodeId(learner.node)),
-                copied_records: learner.copied_records,
-                total_records: learner.total_records,
-            })
+            let partition = format!("{}/{}", self.view.stream(id.stream)?.name, id.index);
+            let node = self.view.node_name(NodeId(learner.node));
+            Some(ReplicaCopy::new(partition, node, learner.copied_records, learner.total_records))
         });
         copies.collect()
     }
@@ -470,12 +376,14 @@ impl ClusterHealth {
     pub fn replicas(&self, id: PartitionId, partition: &Partition) -> Vec<ReplicaStatus> {
         let status = |node: NodeId| {
             let lag = self.lag(id, partition, node);
-            ReplicaStatus {
-                node: self.view.node_name(node),
-                state: self.state(id, partition, node),
-                lag_records: lag.and_then(|lag| lag.lag_records),
-                lag_ms: lag.map(|lag| lag.lag_ms),
-            }
+            let state = self.state(id, partition, node);
+            let lag_records = lag.and_then(|lag| lag.lag_records);
+            ReplicaStatus::new(
+                self.view.node_name(node),
+                state,
+                lag_records,
+                lag.map(|lag| lag.lag_ms),
+            )
         };
         partition.descriptor.replica_set.iter().map(|(node, _)| status(*node)).collect()
     }
@@ -502,7 +410,7 @@ impl ClusterHealth {
             ReplicaState::Behind | ReplicaState::Unreachable => {
                 self.lag(id, partition, node).is_none_or(|lag| lag.lag_ms < LASTING_LAG_MS)
             }
-            ReplicaState::DiskStalled | ReplicaState::Failed | ReplicaState::NodeAway => false,
+            _ => false,
         }
     }
 

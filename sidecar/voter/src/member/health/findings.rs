@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::state::{Duty, Node, NodeId, Reason, View};
-use palisade_sidecar_metadata::status::Finding;
+use palisade_sidecar_metadata::status::{Finding, ReplicaState};
 use palisade_sidecar_metadata::wire::session::health::CLOCKS_AGREE_WITHIN;
 
-use super::cluster_health::{ClusterHealth, ReplicaState};
+use super::cluster_health::ClusterHealth;
 
 /// A node is reported only if it is at least this many replicas short of its share.
 const SHORTFALL_MIN: u64 = 2;

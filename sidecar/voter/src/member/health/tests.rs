@@ -7,12 +7,13 @@ use palisade_sidecar_metadata::state::{
     PartitionId, Policy, Proposal, Refusal, RegisterNode, StorageId, StreamKind, StreamSettings,
     View, Won,
 };
+use palisade_sidecar_metadata::status::ReplicaState;
 use palisade_sidecar_metadata::wire::session::MetadataPoint;
 use palisade_sidecar_metadata::wire::session::health::{HealthReport, PartitionLag, PeerLag};
 use uuid::Uuid;
 
 use super::findings::examine;
-use super::{ClusterHealth, HealthBoard, ReplicaState};
+use super::{ClusterHealth, HealthBoard};
 use crate::what_if::may_stop_node;
 
 const ADDRESS: &str = "127.0.0.1:1";

@@ -3,30 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use palisade_sidecar_metadata::state::{NodeId, Partition, PartitionId, Stream, View};
+use palisade_sidecar_metadata::status::Tolerance;
 use palisade_sidecar_metadata::wire::routes::OutOfSync;
-use serde::{Deserialize, Serialize};
 
 const NAMED_NODES_MAX: usize = 16;
-
-/// How many further failures of each kind every partition of a stream survives, while the voters
-/// have a majority. A node without a named host or rack counts as one of its own.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Tolerance {
-    /// The stream's name.
-    pub stream: String,
-    /// The number of replicas that the stream declares.
-    pub replicas: u8,
-    /// Any this many nodes may fail.
-    pub nodes: usize,
-    /// Any this many hosts may fail.
-    pub hosts: usize,
-    /// Any this many racks may fail.
-    pub racks: usize,
-    /// The first 16 nodes with a replica that does not count, because it is not in sync.
-    #[serde(default)]
-    pub not_in_sync: Vec<String>,
-}
 
 /// A failure domain. A node's wider domains default to its narrower ones.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,16 +33,8 @@ impl<'v> Calculator<'v> {
         let each = (0..).zip(&stream.partitions).map(|(index, partition)| {
             self.of_partition(PartitionId { stream: stream.uuid, index }, stream, partition)
         });
-        let [nodes, hosts, racks] = least(each);
-        let not_in_sync = self.not_in_sync(stream);
-        Tolerance {
-            stream: stream.name.clone(),
-            replicas: stream.replicas,
-            nodes,
-            hosts,
-            racks,
-            not_in_sync,
-        }
+        let failures = least(each);
+        Tolerance::new(stream, failures, self.not_in_sync(stream))
     }
 
     fn not_in_sync(&self, stream: &Stream) -> Vec<String> {
