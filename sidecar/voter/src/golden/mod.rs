@@ -93,7 +93,12 @@ impl Sample {
         let is_lost = |fact: &&String| {
             !found.contains(*fact) && !is_renamed(fact) && !DROPPED.contains(&fact.as_str())
         };
-        let recorded = facts(json);
+        // The bytes hold a policy as a number. Only this JSON spells it, and now as the API does.
+        let spelled = json
+            .replace(r#""FailClosed""#, r#""fail-closed""#)
+            .replace(r#""ServeSettled""#, r#""serve-settled""#)
+            .replace(r#""SelfElect""#, r#""self-elect""#);
+        let recorded = facts(&spelled);
         let lost: Vec<_> = recorded.iter().filter(is_lost).collect();
         assert!(lost.is_empty(), "{kind} {json} has lost {lost:?}");
     }
