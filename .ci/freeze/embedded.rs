@@ -1,5 +1,5 @@
-//! Writes `tools/palisade/tests/released/0.4.0/embedded.tar.gz`: the state of a program that embeds release
-//! 0.4.0 under names of its own, and crashes in a transaction. Run it as an example of that
+//! Writes `tools/palisade/tests/released/0.4.0/embedded.tar.gz`: the state of a program that embeds
+//! release 0.4.0 under names of its own, and crashes in a transaction. Run it as an example of that
 //! release's engine, and pack its directory as `directories` does.
 
 use palisade_engine::blocking::wait;

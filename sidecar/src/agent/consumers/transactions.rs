@@ -150,7 +150,7 @@ impl NodeTransactions {
         }
     }
 
-    /// Allows transactions in the engine, once the stream of the coordinators is known to exist.
+    /// Checks that the stream of the coordinators exists, and remembers its id.
     async fn find_coordinators(&self) -> Result<(), DataError> {
         if lock(&self.host.remote.coordinators).is_some() {
             return Ok(());
