@@ -145,7 +145,13 @@ impl Tolerance {
     #[doc(hidden)]
     pub fn new(stream: &Stream, failures: [usize; 3], not_in_sync: Vec<String>) -> Tolerance {
         let [nodes, hosts, racks] = failures;
-        let (stream, replicas) = (stream.name.clone(), stream.replicas);
-        Tolerance { stream, replicas, nodes, hosts, racks, not_in_sync }
+        Tolerance {
+            stream: stream.name.clone(),
+            replicas: stream.replicas,
+            nodes,
+            hosts,
+            racks,
+            not_in_sync,
+        }
     }
 }

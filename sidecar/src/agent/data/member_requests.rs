@@ -64,8 +64,7 @@ async fn answer_pre_vote(
 ) -> Result<(), ConnectionError> {
     connection.send(vec![encode(&PreVoteAccepted).into()]).await?;
     let frame = connection.receive_up_to(MESSAGE_BYTES_MAX).await?.ok_or(WireError::Closed)?;
-    let Questions(keys) = decode(&frame)?;
-    let partitions: Vec<_> = keys.into_iter().collect();
+    let Questions(partitions) = decode(&frame)?;
     let context = &port.service.context;
     let next_round = port.runtime.sleep(context.timings().renew / 2);
     let consents = context.owners().consents(&partitions, next_round).await;
