@@ -20,6 +20,7 @@ class Member:
         self.records: list[Record] = []
         self.assignments: list[set[int]] = [set()]
         self.stopping = threading.Event()
+        self._driver = consume.__module__
         self._error: Exception | None = None
         self._thread = threading.Thread(target=self._run, args=(consume, *settings), daemon=True)
 
@@ -55,7 +56,13 @@ class Member:
 
     def wait_for_records(self, count: int) -> list[Record]:
         """Returns all records by partition, and within a partition in the order of arrival."""
-        wait_until(f"{count} records have arrived", lambda: len(self.records) >= count)
+        try:
+            wait_until(f"{count} records have arrived", lambda: len(self.records) >= count)
+        except AssertionError as error:
+            last = [(record.partition, record.offset) for record in self.records[-30:]]
+            error.add_note(f"{self._driver} was assigned {self.assignments}")
+            error.add_note(f"it has {len(self.records)} records, the last at {last}")
+            raise
         return sorted(self.records, key=lambda record: record.partition)
 
 
