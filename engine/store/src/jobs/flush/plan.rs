@@ -223,3 +223,32 @@ fn list_entries<O>(
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use palisade_engine_format::id::{Offset, Position};
+
+    use super::*;
+
+    #[test]
+    fn packed_times_cover_entries_whose_times_decrease() {
+        let segment = SegmentId(1);
+        let mut member = Member::new(Weak::new(), segment, EntryId::FIRST, EntryId::FIRST);
+
+        for (offset, time) in (0..).zip([50, 90, 20, 30].map(WallTime)) {
+            let run = Run {
+                segment,
+                base_offset: Offset(offset),
+                next_offset: Offset(offset + 1),
+                position: Position(offset),
+                bytes: 1,
+                last_time: time,
+                has_state: false,
+            };
+            member.note_packed(time, run);
+        }
+
+        let (earliest, all) = member.packed();
+        assert_eq!((*earliest, all.last_time), (WallTime(20), WallTime(90)));
+    }
+}
