@@ -6,11 +6,11 @@
 //! crash`. To run many seeds, set `PALISADE_SIMULATION_SEED=1000..9000`.
 
 mod careless;
-mod cluster;
 mod crash_everywhere;
 mod faults_everywhere;
 mod model;
 mod model_tests;
+mod mutations;
 mod queues;
 mod segment_crashes;
 mod starvation;

@@ -1,5 +1,4 @@
-//! Queues and keyed state in the simulated cluster, and in a standalone engine that crashes at
-//! every disk operation.
+//! A queue in a standalone engine that crashes at every disk operation.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -8,40 +7,7 @@ use std::time::Duration;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::queue::{Queue, QueueError, QueueSettings, Settlement};
 use palisade_engine::{Offset, RecordBatch};
-use palisade_tests::simulation::{Coverage, QueueDefect, simulate_queues};
 use palisade_tests::{World, crash_everywhere, crash_in};
-
-#[test]
-fn queues_keep_their_rules_under_faults() {
-    let mut reached = Coverage::default();
-    for seed in 1..=8 {
-        let outcome = simulate_queues(seed, None);
-
-        assert_eq!(outcome.failures, [], "seed {seed}");
-        reached.add(outcome.reached);
-    }
-    assert!(reached.redelivered_by_successors > 0 && reached.dead_letters > 0, "{reached:?}");
-}
-
-/// In this seed, the queue is drained while the response to an acknowledgement is in flight.
-#[test]
-fn history_includes_an_acknowledgement_with_a_late_response() {
-    assert_eq!(simulate_queues(281_600_586, None).failures, []);
-}
-
-#[test]
-fn each_checker_finds_its_defect() {
-    for (defect, rule) in [
-        (QueueDefect::ForgetsDelivered, "Finished"),
-        (QueueDefect::DropsAcknowledgements, "AcknowledgementIsFinal"),
-        (QueueDefect::IgnoresLocks, "LockIsExclusive"),
-        (QueueDefect::ForgetsCounts, "CountRises"),
-    ] {
-        let mut failures = (1..=4).flat_map(|seed| simulate_queues(seed, Some(defect)).failures);
-
-        assert!(failures.any(|(what, _)| what.starts_with(rule)), "{defect:?}");
-    }
-}
 
 /// Record 0 is never acknowledged, so compaction copies it, takes a snapshot and trims the log.
 #[test]

@@ -8,12 +8,13 @@ use anyhow::Context as _;
 use palisade_sidecar::admin::{
     AdminAnswer, AdminChange, AdminClient, ChangeRequest, ConfigureRequest, PartitionEntry,
 };
-use palisade_sidecar::types::{Duty, Policy, VoterChange};
+use palisade_sidecar::types::{Duty, OperationId, Policy, VoterChange};
 use palisade_testkit::{Check, Cluster, Fault, Member};
+use palisade_workload::pace::Pace;
 use palisade_workload::target::ADMIN_DEADLINE;
 use tokio::time::sleep;
 
-use crate::{node, scratch};
+use crate::{node, probes, scratch};
 
 /// The stream that has one replica.
 pub(crate) const SINGLE: &str = "single";
@@ -157,7 +158,8 @@ impl Operator<'_> {
                     Policy::FailClosed,
                     Policy::ServeSettled,
                     Policy::SelfElect,
-                ]),
+                ])
+                .filter(|_| !probes::keeps_policy(&stream_of(&partition))),
                 segment_bytes: Some(1 << fastrand::u32(16..22)),
                 retention_bytes: None,
                 retention_ms: None,
@@ -249,6 +251,27 @@ impl Operator<'_> {
             _ => self.cluster.note("the outcome of that change is unknown"),
         }
     }
+}
+
+/// Returns `None` if the change is refused at once. Otherwise repeats it until it is admitted.
+pub(crate) async fn insist(
+    cluster: &Cluster,
+    pace: &Pace,
+    change: AdminChange,
+) -> Option<AdminAnswer> {
+    cluster.note(format!("{change:?}"));
+    let request =
+        ChangeRequest { operation_id: Some(OperationId::random()), ..ChangeRequest::new(change) };
+    let mut answer = cluster.admin().change(&request, ADMIN_DEADLINE).await;
+    if let Ok(AdminAnswer::Refused { reason, .. }) = &answer {
+        cluster.note(format!("refused: {reason}"));
+        return None;
+    }
+    while !matches!(answer, Ok(AdminAnswer::Admitted { .. })) {
+        pace.wait().await;
+        answer = cluster.admin().change(&request, ADMIN_DEADLINE).await;
+    }
+    answer.ok()
 }
 
 /// Makes the calls that only read, so that they meet every state of the cluster.

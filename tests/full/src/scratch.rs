@@ -5,18 +5,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use palisade_sidecar::admin::{
-    AdminAnswer, AdminChange, AdminClient, ChangeRequest, CreateStreamRequest,
-};
+use palisade_sidecar::admin::{AdminAnswer, AdminChange, AdminClient, CreateStreamRequest};
 use palisade_sidecar::client::{
     BatchingOptions, BatchingProducer, ClientError, DataClient, DataError, ProducerClient, Record,
 };
-use palisade_sidecar::types::{OperationId, Policy};
+use palisade_sidecar::types::Policy;
 use palisade_testkit::{Check, Cluster};
 use palisade_workload::pace::Pace;
 use palisade_workload::target::ADMIN_DEADLINE;
 use uuid::Uuid;
 
+use crate::operator::insist;
 use crate::{deletions, node};
 
 pub(crate) const STREAM: &str = "scratch";
@@ -126,7 +125,7 @@ impl Scratch<'_> {
             ..Default::default()
         };
         if let Some(AdminAnswer::Admitted { stream, .. }) =
-            self.change(AdminChange::CreateStream(request)).await
+            insist(self.cluster, &self.pace, AdminChange::CreateStream(request)).await
         {
             self.id = stream.map(|id| id.as_u128());
         }
@@ -143,7 +142,7 @@ impl Scratch<'_> {
         let name = STREAM.to_owned();
         let partitions = self.partitions + 1;
         let grow = AdminChange::GrowStream { name, partitions, expected_version: None };
-        self.partitions += u32::from(self.change(grow).await.is_some());
+        self.partitions += u32::from(insist(self.cluster, &self.pace, grow).await.is_some());
     }
 
     /// Asks any node to trim up to a known record. Only the owner does it.
@@ -184,29 +183,10 @@ impl Scratch<'_> {
         }
         // The task may be dropped while the outcome is unknown.
         let kept = std::mem::take(&mut self.kept);
-        let is_admitted = self.change(change).await.is_some();
+        let is_admitted = insist(self.cluster, &self.pace, change).await.is_some();
         if !is_admitted {
             self.kept = kept;
         }
         is_admitted
-    }
-
-    /// Returns `None` if the change is refused at once. Otherwise repeats it until it is admitted.
-    async fn change(&self, change: AdminChange) -> Option<AdminAnswer> {
-        self.cluster.note(format!("{change:?}"));
-        let request = ChangeRequest {
-            operation_id: Some(OperationId::random()),
-            ..ChangeRequest::new(change)
-        };
-        let mut answer = self.cluster.admin().change(&request, ADMIN_DEADLINE).await;
-        if let Ok(AdminAnswer::Refused { reason, .. }) = &answer {
-            self.cluster.note(format!("refused: {reason}"));
-            return None;
-        }
-        while !matches!(answer, Ok(AdminAnswer::Admitted { .. })) {
-            self.pace.wait().await;
-            answer = self.cluster.admin().change(&request, ADMIN_DEADLINE).await;
-        }
-        answer.ok()
     }
 }

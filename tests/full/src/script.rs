@@ -41,6 +41,12 @@ pub struct Reached {
     pub backups: usize,
     /// The transactions that have taken effect.
     pub transactions: usize,
+    /// The elections whose winning log the probes have seen.
+    pub seals: usize,
+    /// The replicas that the probes have seen stop after a device error.
+    pub stopped_replicas: usize,
+    /// The probes' trims and retention passes that have deleted records.
+    pub deletions: usize,
 }
 
 struct Script<'a> {
@@ -154,6 +160,7 @@ impl Script<'_> {
             dead_letters,
             backups: backups.finished(),
             transactions: checked.transactions,
+            ..Reached::default()
         })
     }
 
@@ -264,7 +271,7 @@ fn one_in(count: u8) -> bool {
     fastrand::u8(..count) == 0
 }
 
-async fn hurry_before_faults(cluster: &Cluster, pace: &Pace) {
+pub(crate) async fn hurry_before_faults(cluster: &Cluster, pace: &Pace) {
     loop {
         cluster.before_fault().await;
         pace.hurry();

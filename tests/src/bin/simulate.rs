@@ -1,5 +1,6 @@
 //! Runs the cluster simulation for many seeds, and reports each violation with its seed and trace.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -8,13 +9,11 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use clap::Parser;
-use palisade_engine_format::rules::Rule as EngineRule;
-use palisade_testkit::{Check, Fault};
-use palisade_tests::simulation::mutations::{LeaseRule, Mutation, mutate_engine, mutate_lease};
-use palisade_tests::simulation::{
-    Coverage, FaultCounts, Outcome, REPLICATED, simulate, simulate_queues,
-};
+use clap::{Parser, ValueEnum as _};
+use palisade_engine_format::rules::{Rule as EngineRule, Rules};
+use palisade_full_simulation::{Reached, Workload, mutate_compaction, mutate_deletion, simulate};
+use palisade_testkit::{Check, Fault, Report};
+use palisade_tests::mutations::{LeaseRule, Mutation, mutate_engine, mutate_lease};
 use serde_json::{Value, json};
 
 /// With glibc's allocator, a sixth of a run's time goes to allocation.
@@ -27,8 +26,7 @@ const REPLAYED_ONE_OF: u64 = 25;
 /// The usual stack of a main thread.
 const STACK_BYTES: usize = 8 << 20;
 
-/// Runs real engines and the real metadata state machine in virtual time, under faults, and checks
-/// every history.
+/// Runs real voters, nodes and clients in virtual time, under faults, and checks every history.
 #[derive(Debug, Parser)]
 struct Arguments {
     /// How many seeds to run.
@@ -37,31 +35,23 @@ struct Arguments {
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     first_seed: u64,
-    /// The number of partitions that are replicated on every node, in addition to four unreplicated
-    /// ones. They use the policies self-elect, fail-closed and serve-settled in turn.
-    #[arg(long, default_value_t = REPLICATED, value_name = "N")]
-    copied: u32,
-    /// Also disables each protocol rule in turn, and verifies that the checkers report a violation.
-    /// With --full, this includes the rules of compaction.
+    /// Runs this workload in every seed [default: each in turn].
+    #[arg(long)]
+    workload: Option<Workload>,
+    /// Injects only these kinds of fault [default: all].
+    #[arg(long, value_delimiter = ',', value_parser = parse_fault)]
+    faults: Vec<Fault>,
+    /// Checks neither liveness nor truth.
+    #[arg(long)]
+    safety_only: bool,
+    /// Also disables each safety rule in turn in a script, whose checkers must report a violation.
     #[arg(long)]
     mutations: bool,
-    /// Runs queues and keyed state in place of logs.
-    #[arg(long, conflicts_with = "copied")]
-    queues: bool,
-    /// Run real voters, node agents and clients instead of stand-ins.
-    #[arg(long, conflicts_with_all = ["copied", "queues"])]
-    full: bool,
-    /// With --full, injects only these kinds of fault [default: all].
-    #[arg(long, requires = "full", value_delimiter = ',', value_parser = parse_fault)]
-    faults: Vec<Fault>,
-    /// With --full, checks neither liveness nor truth.
-    #[arg(long, requires = "full")]
-    safety_only: bool,
-    /// With --full, runs the transfers between accounts in every seed, not only in the even ones.
-    #[arg(long, requires = "full")]
-    transfers: bool,
-    /// With --full, writes the timeline of each failed seed to DIRECTORY/SEED.html.
-    #[arg(long, requires = "full", value_name = "DIRECTORY")]
+    /// Disables this rule of the engine in all seeds, to see whether they find that.
+    #[arg(long, value_name = "RULE", value_parser = parse_rule)]
+    without: Option<EngineRule>,
+    /// Writes the timeline of each failed seed to DIRECTORY/SEED.html.
+    #[arg(long, value_name = "DIRECTORY")]
     timelines: Option<PathBuf>,
     /// How many seeds run at once [default: one per core].
     #[arg(long, value_name = "N")]
@@ -76,14 +66,15 @@ struct Arguments {
 struct Total {
     seeds: u64,
     virtual_time: Duration,
-    operations: u64,
-    faults: FaultCounts,
-    failures: Vec<(u64, String, Vec<String>)>,
+    faults: BTreeMap<&'static str, u64>,
+    /// The seed and the text of each violation.
+    failures: Vec<(u64, String)>,
     replayed: u64,
     differed: Vec<u64>,
     /// Combines the seeds in any order, for a comparison with another process.
     fingerprint: u64,
-    reached: Coverage,
+    /// How often the runs have reached each situation.
+    reached: BTreeMap<&'static str, usize>,
     on_leases: Tally,
     on_engines: Tally,
 }
@@ -105,17 +96,27 @@ impl Tally {
 }
 
 impl Total {
-    fn add(&mut self, outcome: Outcome) {
+    fn add(&mut self, report: &Report, reached: Reached) {
         self.seeds += 1;
-        self.fingerprint ^= outcome.fingerprint;
-        self.virtual_time += outcome.virtual_time;
-        self.operations += outcome.operations;
-        self.reached.add(outcome.reached);
-        for (fault, count) in outcome.faults {
-            *self.faults.entry(fault).or_default() += count;
+        self.fingerprint ^= report.fingerprint;
+        self.virtual_time += report.virtual_time;
+        for (situation, count) in [
+            ("operations", report.acknowledged + reached.acknowledged),
+            ("self_elections", reached.self_elections),
+            ("redelivered_by_successors", reached.redelivered_by_successors),
+            ("dead_letters", reached.dead_letters),
+            ("transactions", reached.transactions),
+            ("seals", reached.seals),
+            ("stopped_replicas", reached.stopped_replicas),
+            ("deletions", reached.deletions),
+        ] {
+            *self.reached.entry(situation).or_default() += count;
         }
-        let failures = outcome.failures.into_iter();
-        self.failures.extend(failures.map(|(what, trace)| (outcome.seed, what, trace)));
+        for (fault, count) in &report.faults {
+            *self.faults.entry(fault.name()).or_default() += count;
+        }
+        let violations = report.violations.iter();
+        self.failures.extend(violations.map(|violation| (report.seed, violation.to_string())));
     }
 
     /// The sum of the lease and the engine mutations.
@@ -125,25 +126,15 @@ impl Total {
     }
 
     fn to_json(&self) -> Value {
-        let mut failures = Vec::new();
-        for (seed, what, trace) in &self.failures {
-            failures.push(json!({ "seed": seed, "what": what, "story": trace }));
-        }
+        let failures =
+            self.failures.iter().map(|(seed, what)| json!({ "seed": seed, "what": what }));
         json!({
             "seeds": self.seeds,
             "virtual_s": self.virtual_time.as_secs(),
-            "operations": self.operations,
             "faults": self.faults,
-            "self_elections": self.reached.self_elections,
-            "fresh_reads": self.reached.fresh_reads,
-            "replaced_copies": self.reached.replaced_copies,
-            "in_place_bytes": self.reached.in_place_bytes,
-            "redelivered_by_successors": self.reached.redelivered_by_successors,
-            "expirations": self.reached.expirations,
-            "dead_letters": self.reached.dead_letters,
-            "transactions": self.reached.transactions,
+            "reached": self.reached,
             "violations": self.failures.len(),
-            "failures": failures,
+            "failures": Vec::from_iter(failures),
             "replayed": self.replayed,
             "replayed_equal": self.differed.is_empty(),
             "fingerprint": format!("{:016x}", self.fingerprint),
@@ -162,25 +153,21 @@ impl Total {
 fn run_seeds(arguments: &Arguments, threads: usize) -> Total {
     let total = Mutex::new(Total::default());
     let started = AtomicU64::new(0);
-    let run = |seed| match arguments.queues {
-        true => simulate_queues(seed, None),
-        false if arguments.full => simulate_full(seed, arguments),
-        false => simulate(seed, arguments.copied),
-    };
     let work = || {
         let numbers = std::iter::repeat_with(|| started.fetch_add(1, Ordering::Relaxed));
         for number in numbers.take_while(|number| *number < arguments.seeds) {
             let seed = arguments.first_seed.wrapping_add(number);
-            let outcome = run(seed);
-            let replay = seed.is_multiple_of(REPLAYED_ONE_OF).then(|| run(seed).fingerprint);
+            let (report, reached) = run_seed(seed, arguments);
+            let replay = seed.is_multiple_of(REPLAYED_ONE_OF).then(|| run_seed(seed, arguments).0);
             let mut total = total.lock().expect("no thread panics with the lock");
             total.replayed += u64::from(replay.is_some());
-            total.differed.extend(replay.filter(|it| *it != outcome.fingerprint).map(|_| seed));
-            for failures in outcome.failures.chunk_by(|one, next| one.1 == next.1) {
-                failures.iter().for_each(|(what, _)| eprintln!("seed {seed}: {what}"));
-                failures[0].1.iter().for_each(|line| eprintln!("  {line}"));
+            if replay.is_some_and(|replay| replay.fingerprint != report.fingerprint) {
+                total.differed.push(seed);
             }
-            total.add(outcome);
+            if !report.violations.is_empty() {
+                print_failure(&report, arguments);
+            }
+            total.add(&report, reached);
         }
     };
     std::thread::scope(|scope| {
@@ -190,7 +177,7 @@ fn run_seeds(arguments: &Arguments, threads: usize) -> Total {
         }
     });
     let mut total = total.into_inner().expect("no thread has panicked");
-    total.failures.sort_by_key(|(seed, ..)| *seed);
+    total.failures.sort_by_key(|(seed, _)| *seed);
     total
 }
 
@@ -203,48 +190,44 @@ fn list_faults(faults: &[Fault]) -> String {
     faults.iter().map(|fault| fault.name()).collect::<Vec<_>>().join(",")
 }
 
-fn simulate_full(seed: u64, arguments: &Arguments) -> Outcome {
-    let Arguments { faults, safety_only, transfers, timelines, .. } = arguments;
-    let enabled = if faults.is_empty() { Fault::ALL } else { faults };
-    let has_transfers = *transfers || seed.is_multiple_of(2);
-    let (mut report, reached) =
-        palisade_full_simulation::simulate(seed, enabled, *safety_only, has_transfers);
-    let mut replay = format!("replay: simulate --full --seeds 1 --first-seed {seed}");
-    if !faults.is_empty() {
-        replay += &format!(" --faults {}", list_faults(faults));
+fn parse_rule(name: &str) -> Result<EngineRule, String> {
+    let found = EngineRule::ALL.into_iter().find(|rule| format!("{rule:?}") == name);
+    found.ok_or_else(|| format!("the rules are {:?}", EngineRule::ALL))
+}
+
+fn run_seed(seed: u64, arguments: &Arguments) -> (Report, Reached) {
+    let Arguments { workload, faults, safety_only, without, .. } = arguments;
+    let faults = if faults.is_empty() { Fault::ALL } else { faults };
+    let rules = without.map(Rules::without).unwrap_or_default();
+    let workload = workload.unwrap_or(Workload::of(seed));
+    let (mut report, reached) = simulate(seed, workload, faults, *safety_only, rules);
+    report.violations.retain(|violation| !safety_only || violation.check != Check::Liveness);
+    (report, reached)
+}
+
+fn print_failure(report: &Report, arguments: &Arguments) {
+    let seed = report.seed;
+    report.violations.iter().for_each(|violation| eprintln!("seed {seed}: {violation}"));
+    report.events.iter().for_each(|event| eprintln!("  {event}"));
+    let mut replay = format!("simulate --seeds 1 --first-seed {seed}");
+    if let Some(workload) = arguments.workload.and_then(|workload| workload.to_possible_value()) {
+        replay += &format!(" --workload {}", workload.get_name());
     }
-    if *transfers {
-        replay += " --transfers";
+    if !arguments.faults.is_empty() {
+        replay += &format!(" --faults {}", list_faults(&arguments.faults));
     }
-    if *safety_only {
+    if arguments.safety_only {
         replay += " --safety-only";
-        report.violations.retain(|violation| violation.check != Check::Liveness);
     }
-    if let Some(directory) = timelines.as_ref().filter(|_| !report.violations.is_empty())
+    if let Some(rule) = arguments.without {
+        replay += &format!(" --without {rule:?}");
+    }
+    eprintln!("  replay: {replay}");
+    if let Some(directory) = &arguments.timelines
         && let Err(error) =
             std::fs::write(directory.join(format!("{seed}.html")), report.timeline())
     {
         eprintln!("cannot write a timeline to {}: {error}", directory.display());
-    }
-    report.events.push(replay);
-    Outcome {
-        seed,
-        virtual_time: report.virtual_time,
-        operations: (report.acknowledged + reached.acknowledged) as u64,
-        faults: report.faults.iter().map(|(fault, count)| (fault.name(), *count)).collect(),
-        reached: Coverage {
-            self_elections: reached.self_elections,
-            redelivered_by_successors: reached.redelivered_by_successors,
-            dead_letters: reached.dead_letters,
-            transactions: reached.transactions,
-            ..Coverage::default()
-        },
-        failures: report
-            .violations
-            .iter()
-            .map(|it| (it.to_string(), report.events.clone()))
-            .collect(),
-        fingerprint: report.fingerprint,
     }
 }
 
@@ -257,10 +240,8 @@ fn main() -> ExitCode {
         total.on_leases = Tally::of(&LeaseRule::ALL.map(mutate_lease));
         total.on_engines =
             Tally::of(&EngineRule::ALL.map(|rule| mutate_engine(rule, arguments.first_seed)));
-    }
-    if arguments.mutations && arguments.full {
-        let deletion = palisade_full_simulation::mutate_deletion(arguments.first_seed);
-        let compaction = palisade_full_simulation::mutate_compaction(arguments.first_seed);
+        let deletion = mutate_deletion(arguments.first_seed);
+        let compaction = mutate_compaction(arguments.first_seed);
         for result in compaction.chain([deletion]) {
             total.on_engines.run += 1;
             match result {
@@ -277,8 +258,8 @@ fn main() -> ExitCode {
              mutations caught: {} of {} on engines, {} of {} on leases",
             total.seeds,
             total.virtual_time.as_secs(),
-            total.operations,
-            total.reached.self_elections,
+            total.reached.get("operations").unwrap_or(&0),
+            total.reached.get("self_elections").unwrap_or(&0),
             total.failures.len(),
             total.on_engines.caught,
             total.on_engines.run,

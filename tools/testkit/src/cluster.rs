@@ -200,6 +200,22 @@ impl Cluster {
         self.note(format!("the disk of {member} is filled, except for {free_bytes} bytes"));
     }
 
+    /// Fails one write or sync on a member's disk, after `spared` others. The replicas that it stops
+    /// come back with the next start of the process, as after a [`Fault::Kill`].
+    pub fn fail_disk(&self, member: Member, spared: u64) {
+        let operation = self.machine(member).fail_disk(spared);
+        self.note(format!("a {operation:?} on the disk of {member} will fail"));
+    }
+
+    /// Lets the two clocks that measure a member's leases run fast or slow until it is healed, by
+    /// parts per million. At -1,000,000 a clock stands still.
+    pub fn drift_clocks(&self, member: Member, boottime_ppm: i32, monotonic_ppm: i32) {
+        self.machine(member).drift_clocks(boottime_ppm, monotonic_ppm);
+        self.note(format!(
+            "the clocks of {member} drift by {boottime_ppm} and {monotonic_ppm} ppm"
+        ));
+    }
+
     /// Ends the faults of a member, and starts its process if it has none.
     pub fn heal(&self, member: Member) {
         let ended = self.machine(member).heal();

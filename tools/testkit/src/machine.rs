@@ -9,11 +9,12 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use palisade_engine::id::Position;
+use palisade_engine::io::disk::DiskOperation;
 use palisade_engine_simulation::network::{
     DELAY_DEFAULT, drop_large_requests, set_dropping_large, set_refusing,
 };
 use palisade_engine_simulation::storage::set_hung;
-use palisade_engine_simulation::{PowerLoss, SimulatedClockKind, SimulatedMachine};
+use palisade_engine_simulation::{FaultKind, PowerLoss, SimulatedClockKind, SimulatedMachine};
 
 use crate::process::Process;
 use crate::world::World;
@@ -39,6 +40,8 @@ pub(crate) struct Machine {
     faults: Vec<(Fault, Duration)>,
     /// The faults that this disk has had, and that can make a process give up.
     disk_faults: Vec<Fault>,
+    /// Whether an operation of this disk was made to fail, which can do that too.
+    has_disk_error: bool,
     cuts: Vec<(IpAddr, IpAddr)>,
     clock_ahead_s: i64,
 }
@@ -61,6 +64,7 @@ impl Machine {
             exit: Rc::default(),
             faults: Vec::new(),
             disk_faults: Vec::new(),
+            has_disk_error: false,
             cuts: Vec::new(),
             clock_ahead_s: 0,
         };
@@ -99,6 +103,20 @@ impl Machine {
         let storage = self.hardware.storage();
         storage.set_foreign_bytes(0);
         storage.set_foreign_bytes(storage.space().available_bytes.saturating_sub(free_bytes));
+    }
+
+    /// Returns the kind of operation that will fail.
+    pub(crate) fn fail_disk(&mut self, spared: u64) -> DiskOperation {
+        let operation = if fastrand::bool() { DiskOperation::Write } else { DiskOperation::Sync };
+        let error = palisade_engine_simulation::Fault::new(operation, FaultKind::Io);
+        self.hardware.storage().inject(error.after(spared));
+        self.has_disk_error = true;
+        operation
+    }
+
+    pub(crate) fn drift_clocks(&self, boottime_ppm: i32, monotonic_ppm: i32) {
+        self.hardware.clock().set_drift(SimulatedClockKind::Boottime, boottime_ppm);
+        self.hardware.clock().set_drift(SimulatedClockKind::MonotonicRaw, monotonic_ppm);
     }
 
     /// Returns the details that were chosen at random.
@@ -168,9 +186,11 @@ impl Machine {
         set_refusing(network, self.member.host(), false);
         set_dropping_large(network, self.member.host(), false);
         set_hung(storage, false);
+        storage.clear_faults();
         storage.set_capacity_bytes(CAPACITY_BYTES);
         storage.set_foreign_bytes(0);
         self.set_delay(&DELAY_DEFAULT);
+        self.drift_clocks(0, 0);
         self.shift_clock(-self.clock_ahead_s);
         self.hardware.group().resume();
         if self.process.is_none() || self.faults().any(|fault| fault == Fault::LostFiles) {
@@ -188,7 +208,7 @@ impl Machine {
         let exit = self.exit.take()?;
         let outcome = match exit {
             Ok(()) => Ok(format!("{member} has ended, and restarts")),
-            Err(error) if self.disk_faults.is_empty() => {
+            Err(error) if self.disk_faults.is_empty() && !self.has_disk_error => {
                 Err(format!("{member} has ended: {error}"))
             }
             Err(error) if self.disk_faults.contains(&Fault::LostFiles) => {

@@ -5,7 +5,7 @@
 //! - [`GrantSet`] computes the pushes that bring a node's grants up to date.
 //!
 //! Nothing here does I/O or reads a clock. `session` passes in the metadata, the nodes' reports and
-//! a clock [`Reading`], and carries out the decisions. The simulator drives the same code.
+//! a clock [`Reading`], and carries out the decisions.
 
 mod capacity;
 mod clock_reading;

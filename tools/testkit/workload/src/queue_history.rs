@@ -176,3 +176,40 @@ impl Life {
             && self.deliveries.iter().all(|it| (1..=deliveries_max).contains(&it.count))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LOCK: Duration = Duration::from_secs(10);
+
+    fn during(second: u64) -> Range<Duration> {
+        Duration::from_secs(second)..Duration::from_secs(second + 1)
+    }
+
+    /// Checks one record with deliveries as `(second, count)`, whose last one may be acknowledged.
+    fn broken_rules(deliveries: &[(u64, u32)], acknowledged_at: Option<u64>) -> Vec<QueueRule> {
+        let mut history = QueueHistory::default();
+        history.sent(0);
+        let mut receipt = [0; Receipt::BYTES];
+        for (second, count) in deliveries {
+            receipt[0] += 1;
+            history.delivered(0, Receipt::from_bytes(receipt), *count, during(*second));
+        }
+        if let Some(second) = acknowledged_at {
+            let settlement = (Receipt::from_bytes(receipt), Settlement::Acknowledge);
+            history.settled(0, settlement, true, during(second));
+        }
+        history.check(LOCK, 3).into_iter().map(|(rule, _)| rule).collect()
+    }
+
+    #[test]
+    fn each_broken_rule_is_found() {
+        assert_eq!(broken_rules(&[(0, 1), (20, 2)], Some(22)), []);
+        assert_eq!(broken_rules(&[(0, 1)], None), [QueueRule::Finished]);
+        assert_eq!(broken_rules(&[(20, 2), (0, 1)], Some(2)), [QueueRule::AcknowledgementIsFinal]);
+        assert_eq!(broken_rules(&[(0, 1), (2, 2)], Some(4)), [QueueRule::LockIsExclusive]);
+        assert_eq!(broken_rules(&[(0, 1), (20, 1)], Some(22)), [QueueRule::CountRises]);
+        assert_eq!(broken_rules(&[(0, 4)], Some(2)), [QueueRule::CountRises]);
+    }
+}

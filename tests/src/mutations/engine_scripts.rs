@@ -8,10 +8,10 @@ use std::time::Duration;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine_format::rules::{Rule, Rules};
 use palisade_engine_simulation::{Fault, FaultKind};
+use palisade_full_simulation::invariants::history::{History, ReadKind};
 
 use super::driver::{Driver, STEP};
 use crate::cluster::PARTITION;
-use crate::simulation::history::{History, ReadKind};
 
 /// The first owner, the other two members, and a node outside the set.
 const A: usize = 0;

@@ -12,13 +12,12 @@ use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::{AppendOptions, Appended, Epoch, Freshness, Offset, Read};
 use palisade_engine_format::rules::Rules;
 use palisade_engine_simulation::{Fault, FaultKind};
-
-use crate::cluster::{Cluster, PARTITION};
-use crate::simulation::content;
-use crate::simulation::history::{
+use palisade_full_simulation::invariants::content::{self, read_whole};
+use palisade_full_simulation::invariants::history::{
     BatchName, Event, History, Log, NodeRun, PlacedBatch, ReadKind, ReadResult,
 };
-use crate::simulation::world::read_whole;
+
+use crate::cluster::{Cluster, PARTITION};
 
 const LOG: Log = Log(0);
 
@@ -59,7 +58,7 @@ impl Driver {
             batches: 0,
             history: History::default(),
         };
-        driver.note(Event::Created { log: LOG, index: 0, policy: Policy::SelfElect });
+        driver.note(Event::Created { log: LOG, policy: Policy::SelfElect });
         driver.elect(0, &[0, 1, 2]);
         driver.append(0);
         driver
@@ -214,7 +213,7 @@ impl Driver {
     fn note_owner(&mut self, node: usize, epoch: Epoch) {
         let by = self.runs[node];
         let began = self.cluster.now();
-        self.note(Event::Owns { log: LOG, by, epoch, point: (0, 0) });
+        self.note(Event::Owns { log: LOG, by, epoch });
         let whole = self.answer_of(read_whole(&self.cluster.replica(node)));
         let (log_start, committed, batches) = whole.expect("no script damages a log");
         let found = ReadResult { log: LOG, by, began, committed, batches };

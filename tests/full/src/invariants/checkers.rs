@@ -40,8 +40,6 @@ pub enum Invariant {
     I11,
     /// A record is deleted only by a trim, or by a retention limit that applied after its append.
     I12,
-    /// After all faults end, every partition is served and all its replicas catch up.
-    Served,
 }
 
 /// One violation of an invariant.
@@ -81,7 +79,7 @@ pub fn check(history: &History) -> Vec<Violation> {
         deleted_records_never_return,
         deletions_are_deliberate,
     ];
-    let mut findings = Findings { entries: history.entries(), violations: Vec::new() };
+    let mut findings = Findings::new(history.entries());
     checkers.iter().for_each(|checker| checker(&mut findings));
     findings.violations.sort_by_key(|violation| (violation.entry, violation.invariant));
     findings.violations
@@ -90,10 +88,22 @@ pub fn check(history: &History) -> Vec<Violation> {
 /// The history being checked, and the violations found so far.
 struct Findings<'a> {
     entries: &'a [Entry],
+    /// The index and the epoch of each `Event::Owns`.
+    activations: BTreeMap<(Log, NodeRun), Vec<(usize, Epoch)>>,
     violations: Vec<Violation>,
 }
 
 impl<'a> Findings<'a> {
+    fn new(entries: &'a [Entry]) -> Findings<'a> {
+        let mut activations = BTreeMap::<_, Vec<_>>::new();
+        for (index, entry) in entries.iter().enumerate() {
+            if let Event::Owns { log, by, epoch } = entry.event {
+                activations.entry((log, by)).or_default().push((index, epoch));
+            }
+        }
+        Findings { entries, activations, violations: Vec::new() }
+    }
+
     fn events(&self) -> impl Iterator<Item = (usize, Duration, &'a Event)> + use<'a> {
         let entries = self.entries;
         entries.iter().enumerate().map(|(index, entry)| (index, entry.at, &entry.event))
@@ -109,15 +119,10 @@ impl<'a> Findings<'a> {
         self.violations.push(Violation { invariant, entry, place, what });
     }
 
-    /// The last epoch that a node incarnation had activated by the time `at`.
-    fn owned_at(&self, log: Log, by: NodeRun, at: Duration) -> Option<Epoch> {
-        let until = self.entries.partition_point(|entry| entry.at <= at);
-        self.entries[..until].iter().rev().find_map(|entry| match &entry.event {
-            Event::Owns { log: owned, by: owner, epoch, .. } if (*owned, *owner) == (log, by) => {
-                Some(*epoch)
-            }
-            _ => None,
-        })
+    /// The last epoch that a node incarnation had activated before the entry at `index`.
+    fn owned_at(&self, log: Log, by: NodeRun, index: usize) -> Option<Epoch> {
+        let mut activations = self.activations.get(&(log, by))?.iter();
+        activations.rfind(|(activated, _)| *activated < index).map(|(_, epoch)| *epoch)
     }
 }
 
@@ -125,7 +130,7 @@ fn one_owner_in_each_epoch(findings: &mut Findings<'_>) {
     let mut owners: BTreeMap<(Log, Epoch), NodeRun> = BTreeMap::new();
     for (index, _, event) in findings.events() {
         match event {
-            Event::Owns { log, by, epoch, .. } => {
+            Event::Owns { log, by, epoch } => {
                 let first = *owners.entry((*log, *epoch)).or_insert(*by);
                 if first != *by {
                     let what = format!("{log}: {first} and {by} both own {epoch}");
@@ -231,11 +236,11 @@ fn acknowledged_was_sealed(findings: &mut Findings<'_>) {
     if seals.is_empty() {
         return;
     }
-    for (index, at, event) in findings.events() {
+    for (index, _, event) in findings.events() {
         let Event::Acknowledged { log, by, placed, .. } = event else { continue };
         // An owner acknowledges in the batch's epoch, or repeats an earlier owner's
         // acknowledgement.
-        let owned = findings.owned_at(*log, *by, at).unwrap_or_default().max(placed.epoch);
+        let owned = findings.owned_at(*log, *by, index).unwrap_or_default().max(placed.epoch);
         let missed = seals.iter().find(|(_, sealed, epoch, winner)| {
             sealed == log && owned < *epoch && (placed.epoch, placed.end) > *winner
         });
@@ -247,30 +252,46 @@ fn acknowledged_was_sealed(findings: &mut Findings<'_>) {
     }
 }
 
+/// What one replica has promised.
+#[derive(Default)]
+struct Promises {
+    incarnation: u32,
+    durable: Epoch,
+    highest: Epoch,
+}
+
 fn promises_never_decrease(findings: &mut Findings<'_>) {
-    let mut said: BTreeMap<(Log, (u32, u32)), (u32, Epoch)> = BTreeMap::new();
+    let mut replicas: BTreeMap<(Log, (u32, u32)), Promises> = BTreeMap::new();
     for (index, _, event) in findings.events() {
-        let (Event::Owns { log, by, epoch, .. } | Event::Promised { log, by, epoch }) = event
+        let (Event::Owns { log, by, epoch }
+        | Event::Promised { log, by, epoch }
+        | Event::Promising { log, by, epoch }) = event
         else {
             continue;
         };
-        let (run, highest) = said.entry((*log, by.replica())).or_default();
-        if std::mem::replace(run, by.incarnation) != by.incarnation && highest.ballot() == 0 {
+        let promises = replicas.entry((*log, by.replica())).or_default();
+        if std::mem::replace(&mut promises.incarnation, by.incarnation) != by.incarnation {
             // A replica does not persist the named owner of a term whose promise is already on disk
             // (`docs/PROTOCOL.md#replication`).
-            *highest = Epoch::promise_of(highest.term());
+            if promises.durable.ballot() == 0 {
+                promises.durable = Epoch::promise_of(promises.durable.term());
+            }
+            promises.highest = promises.durable;
         }
-        if epoch < highest {
-            let what = format!("{log}: {by} is at {epoch}, but had promised {highest}");
+        if *epoch < promises.highest {
+            let what = format!("{log}: {by} is at {epoch}, but had promised {}", promises.highest);
             findings.report(Invariant::I4, index, *log, what);
         }
-        *highest = (*highest).max(*epoch);
+        promises.highest = promises.highest.max(*epoch);
+        if !matches!(event, Event::Promising { .. }) {
+            promises.durable = promises.durable.max(*epoch);
+        }
     }
 }
 
 fn fail_closed(findings: &Findings<'_>) -> BTreeSet<Log> {
     let logs = findings.events().filter_map(|(_, _, event)| match event {
-        Event::Created { log, policy: Policy::FailClosed, .. } => Some(*log),
+        Event::Created { log, policy: Policy::FailClosed } => Some(*log),
         _ => None,
     });
     logs.collect()
@@ -297,7 +318,7 @@ fn one_authority_at_a_time(findings: &mut Findings<'_>) {
                 findings.report(Invariant::I5, index, *log, what);
             }
             Event::Acknowledged { log, by, placed, .. } if fail_closed.contains(log) => {
-                let Some(epoch) = findings.owned_at(*log, *by, at) else { continue };
+                let Some(epoch) = findings.owned_at(*log, *by, index) else { continue };
                 let newest = served.entry(*log).or_insert((epoch, at, *by));
                 if epoch < newest.0 && newest.1 < at && newest.2 != *by && !is_excused(by) {
                     let what = format!("{log}: {by} acknowledges {placed} after {}", newest.2);
@@ -399,18 +420,17 @@ fn check_known(
 }
 
 fn created_partitions_stay(findings: &mut Findings<'_>) {
-    let mut admitted: BTreeMap<Log, u64> = BTreeMap::new();
+    let mut created = BTreeSet::new();
+    let mut refused = BTreeSet::new();
+    let mut visible = BTreeMap::new();
     for (index, _, event) in findings.events() {
         match event {
-            Event::Created { log, index, .. } => drop(admitted.insert(*log, *index)),
-            Event::Owns { log, by, point, .. }
-                if admitted.get(log).is_none_or(|since| point.1 < *since) =>
-            {
-                let what = format!("{by} serves {log}, which had not been created at {point:?}");
-                findings.report(Invariant::I7, index, *log, what);
-            }
+            Event::Created { log, .. } => drop(created.insert(*log)),
+            Event::CreationRefused { log } => drop(refused.insert(*log)),
+            Event::Promising { log, .. } => drop(visible.insert(*log, index)),
             Event::Listed { logs } => {
-                for lost in admitted.keys().filter(|log| !logs.contains(log)) {
+                visible.extend(logs.iter().map(|log| (*log, index)));
+                for lost in created.iter().filter(|log| !logs.contains(log)) {
                     let what = format!("{lost} was created but is missing from the metadata");
                     findings.report(Invariant::I7, index, *lost, what);
                 }
@@ -418,8 +438,13 @@ fn created_partitions_stay(findings: &mut Findings<'_>) {
             _ => {}
         }
     }
+    for (log, index) in visible.into_iter().filter(|(log, _)| refused.contains(log)) {
+        let what = format!("{log} exists, although its creation was refused");
+        findings.report(Invariant::I7, index, log, what);
+    }
 }
 
+/// Checks I8: a node goes back neither to an earlier push, nor to a grant that has ended.
 fn pushes_take_effect_in_order(findings: &mut Findings<'_>) {
     let mut applied: BTreeMap<NodeRun, (u64, u64)> = BTreeMap::new();
     for (index, _, event) in findings.events() {
@@ -434,12 +459,10 @@ fn pushes_take_effect_in_order(findings: &mut Findings<'_>) {
                 }
                 *highest = (*highest).max(*point);
             }
-            Event::Owns { log, by, epoch, point } => {
-                let applied = applied.get(by).copied().unwrap_or_default();
-                if *point < applied {
-                    let what = format!(
-                        "{log}: {by} activated {epoch} from {point:?} after applying {applied:?}"
-                    );
+            Event::Owns { log, by, epoch } => {
+                if let Some(later) = findings.owned_at(*log, *by, index).filter(|last| last > epoch)
+                {
+                    let what = format!("{log}: {by} activated {epoch} after {later}");
                     findings.report(Invariant::I8, index, *log, what);
                 }
             }
@@ -449,26 +472,29 @@ fn pushes_take_effect_in_order(findings: &mut Findings<'_>) {
 }
 
 fn no_acknowledgement_after_stop(findings: &mut Findings<'_>) {
-    let mut stopped: BTreeSet<(Log, NodeRun)> = BTreeSet::new();
-    let mut asked_later: BTreeSet<(Log, NodeRun, BatchName)> = BTreeSet::new();
+    // Each stopped replica, with the batches that were sent to it since.
+    let mut stopped: BTreeMap<(Log, NodeRun), BTreeSet<BatchName>> = BTreeMap::new();
     let mut released: BTreeMap<(Log, NodeRun), (Epoch, Duration)> = BTreeMap::new();
     for (index, at, event) in findings.events() {
         match event {
-            Event::Stopped { log, by } => drop(stopped.insert((*log, *by))),
-            Event::AppendRequested { log, of, batch } if stopped.contains(&(*log, *of)) => {
-                asked_later.insert((*log, *of, *batch));
+            Event::Stopped { log, by } => drop(stopped.insert((*log, *by), BTreeSet::new())),
+            // The node has recovered the replica, and has begun a new epoch.
+            Event::Owns { log, by, .. } => drop(stopped.remove(&(*log, *by))),
+            Event::AppendRequested { log, of, batch } => {
+                stopped.entry((*log, *of)).and_modify(|later| later.extend([*batch]));
             }
             Event::Released { log, by, epoch } => {
                 released.insert((*log, *by), (*epoch, at));
             }
             Event::Acknowledged { log, by, placed, .. } => {
-                let batch = placed.batch.map(|batch| (*log, *by, batch));
-                if batch.is_some_and(|batch| asked_later.contains(&batch)) {
+                let later = stopped.get(&(*log, *by)).zip(placed.batch);
+                if later.is_some_and(|(later, batch)| later.contains(&batch)) {
                     let what = format!("{log}: {by} acknowledges {placed} after a device error");
                     findings.report_at(Invariant::I9, index, (*log, placed.start), what);
                 }
                 let ended = released.get(&(*log, *by)).filter(|(_, since)| *since < at);
-                if ended.is_some_and(|(epoch, _)| findings.owned_at(*log, *by, at) == Some(*epoch))
+                if ended
+                    .is_some_and(|(epoch, _)| findings.owned_at(*log, *by, index) == Some(*epoch))
                 {
                     let what = format!("{log}: {by} acknowledges {placed} after its release");
                     findings.report_at(Invariant::I9, index, (*log, placed.start), what);
@@ -481,14 +507,8 @@ fn no_acknowledgement_after_stop(findings: &mut Findings<'_>) {
 
 fn committed_is_never_truncated(findings: &mut Findings<'_>) {
     for (index, _, event) in findings.events() {
-        match event {
-            Event::Halted { log, .. } => {
-                findings.report(Invariant::I10, index, *log, event.to_string());
-            }
-            Event::Unserved { log, .. } => {
-                findings.report(Invariant::Served, index, *log, event.to_string());
-            }
-            _ => {}
+        if let Event::Halted { log, .. } = event {
+            findings.report(Invariant::I10, index, *log, event.to_string());
         }
     }
 }

@@ -8,8 +8,7 @@ use super::history::{Entry, Event, History, Log, PlacedBatch};
 const LINES_MAX: usize = 40;
 
 /// Lists the events that led to a violation, one per line.
-#[must_use]
-pub fn trace_of(history: &History, violation: &Violation) -> Vec<String> {
+pub(crate) fn trace_of(history: &History, violation: &Violation) -> Vec<String> {
     let entries = &history.entries()[..=violation.entry];
     let (log, offset) = match violation.place {
         Some((log, offset)) => (Some(log), offset),

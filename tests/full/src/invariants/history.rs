@@ -1,24 +1,23 @@
 //! The history of a cluster run, which is the checkers' only input.
 //!
-//! It records only externally observable events. Timestamps are true time, which no node knows.
+//! It records only events that the engine's API shows. Timestamps are true time, which no node knows.
 
 use std::fmt;
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
 use palisade_engine::Epoch;
 use palisade_engine::cluster::Policy;
 
 /// A partition, numbered in order of creation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Log(pub u32);
 
 /// One incarnation of a node on one storage.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct NodeRun {
     /// The node's id.
     pub node: u32,
-    /// The ordinal of the node's storage. Each wipe raises it.
+    /// Counts the node's earlier replicas of the partition, which were wiped, lost or removed.
     pub storage: u32,
     /// The incarnation number.
     pub incarnation: u32,
@@ -33,7 +32,7 @@ impl NodeRun {
 }
 
 /// Identifies a batch by its client and number. The name determines the batch's bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BatchName {
     /// The client.
     pub client: u32,
@@ -42,7 +41,7 @@ pub struct BatchName {
 }
 
 /// A batch and the offsets at which it was read or acknowledged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PlacedBatch {
     /// The batch's name, or `None` for bytes that no client sent.
     pub batch: Option<BatchName>,
@@ -58,7 +57,7 @@ pub struct PlacedBatch {
 pub type Point = (Epoch, u64);
 
 /// The guarantee of a read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadKind {
     /// It returns committed records, which may be stale.
     Committed,
@@ -67,7 +66,7 @@ pub enum ReadKind {
 }
 
 /// The result of one read from a replica.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReadResult {
     /// The partition.
     pub log: Log,
@@ -82,18 +81,21 @@ pub struct ReadResult {
 }
 
 /// One event of a run.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// A free-text note for traces, such as a fault or a node start. The checkers ignore it.
+    /// A free-text note for traces, such as an election. The checkers ignore it.
     Note(String),
     /// The metadata majority committed the partition's creation.
     Created {
         /// The partition.
         log: Log,
-        /// The metadata index of the commit.
-        index: u64,
         /// The partition's policy for a lost majority.
         policy: Policy,
+    },
+    /// The voters answered that the partition was not created, and never will be.
+    CreationRefused {
+        /// The partition.
+        log: Log,
     },
     /// The committed metadata at the end of the run.
     Listed {
@@ -115,11 +117,18 @@ pub enum Event {
         by: NodeRun,
         /// The epoch.
         epoch: Epoch,
-        /// Lineage and index of the push with the grant.
-        point: (u64, u64),
     },
     /// A replica's durable promise, from a promise response or from recovery.
     Promised {
+        /// The partition.
+        log: Log,
+        /// The node incarnation.
+        by: NodeRun,
+        /// The promise.
+        epoch: Epoch,
+    },
+    /// The promise in a replica's memory, which a crash may still undo.
+    Promising {
         /// The partition.
         log: Log,
         /// The node incarnation.
@@ -233,17 +242,10 @@ pub enum Event {
         /// The replica's node.
         by: NodeRun,
     },
-    /// After all faults ended, a client still timed out or a member still lacks committed records.
-    Unserved {
-        /// The partition.
-        log: Log,
-        /// The last answer.
-        last: String,
-    },
 }
 
 /// An event and when it happened.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     /// True time since the run began.
     pub at: Duration,
@@ -252,7 +254,7 @@ pub struct Entry {
 }
 
 /// Everything that happened, in order.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
     entries: Vec<Entry>,
 }
@@ -273,15 +275,6 @@ impl History {
     pub fn entries(&self) -> &[Entry] {
         &self.entries
     }
-
-    /// A hash of the history that is the same on every machine.
-    #[must_use]
-    pub fn fingerprint(&self) -> u64 {
-        // `DefaultHasher::new` has fixed keys. Only `RandomState` randomises them.
-        let mut hasher = DefaultHasher::new();
-        self.hash(&mut hasher);
-        hasher.finish()
-    }
 }
 
 impl Event {
@@ -294,7 +287,9 @@ impl Event {
             | Event::Applied { .. }
             | Event::ClocksStopped { .. } => None,
             Event::Created { log, .. }
+            | Event::CreationRefused { log }
             | Event::Owns { log, .. }
+            | Event::Promising { log, .. }
             | Event::Promised { log, .. }
             | Event::Sealed { log, .. }
             | Event::AppendRequested { log, .. }
@@ -305,8 +300,7 @@ impl Event {
             | Event::Released { log, .. }
             | Event::Stopped { log, .. }
             | Event::ConcurrentOwners { log, .. }
-            | Event::Halted { log, .. }
-            | Event::Unserved { log, .. } => Some(*log),
+            | Event::Halted { log, .. } => Some(*log),
             Event::Read { found, .. } | Event::WholeLog { found, .. } => Some(found.log),
         }
     }
@@ -359,13 +353,13 @@ impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Event::Note(what) => f.write_str(what),
-            Event::Created { log, index, policy } => {
-                write!(f, "{log} is created at index {index}, {policy:?}")
-            }
+            Event::Created { log, policy } => write!(f, "{log} is created, {policy:?}"),
+            Event::CreationRefused { log } => write!(f, "the creation of {log} is refused"),
             Event::Listed { logs } => write!(f, "the metadata has {} partitions", logs.len()),
             Event::Applied { by, point } => write!(f, "{by} has applied {}.{}", point.0, point.1),
             Event::Owns { log, by, epoch, .. } => write!(f, "{by} owns {log} in {epoch}"),
             Event::Promised { log, by, epoch } => write!(f, "{by} has promised {epoch} for {log}"),
+            Event::Promising { log, by, epoch } => write!(f, "{by} promises {epoch} for {log}"),
             Event::Sealed { log, epoch, winner } => {
                 write!(f, "{log} is sealed for {epoch}; the highest log ends at {winner:?}")
             }
@@ -400,7 +394,6 @@ impl fmt::Display for Event {
             Event::Halted { log, by } => {
                 write!(f, "{by} is asked to truncate {log} below its committed offset")
             }
-            Event::Unserved { log, last } => write!(f, "{log} is not served again: {last}"),
         }
     }
 }

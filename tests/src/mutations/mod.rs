@@ -7,8 +7,7 @@ mod engine_scripts;
 mod leases;
 
 use palisade_engine_format::rules::{Rule as EngineRule, Rules};
-
-use super::checkers::{self, Violation};
+use palisade_full_simulation::invariants::checkers::{self, Violation};
 
 /// A rule of the leases that can be disabled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,10 +11,10 @@ use palisade_engine::cluster::{LeaseState, Policy};
 use palisade_engine::id::NodeId;
 use palisade_engine::io::clock::ClockReading;
 use palisade_engine_protocol::LeaseTerm;
+use palisade_full_simulation::invariants::history::{Event, History, Log, NodeRun};
 use palisade_sidecar_voter::controller::{DRIFT_PER_MILLE, LeaseRules, LeaseTable, Reading, Run};
 
 use super::LeaseRule;
-use crate::simulation::history::{Event, History, Log, NodeRun};
 
 const LEASE_MS: u64 = 4_000;
 const STEP_MS: u64 = 10;
@@ -53,7 +53,7 @@ pub(super) fn run_script(disabled: Option<LeaseRule>) -> History {
     };
     let mut history = History::default();
     let log = Log(0);
-    history.note(Duration::ZERO, Event::Created { log, index: 1, policy: Policy::FailClosed });
+    history.note(Duration::ZERO, Event::Created { log, policy: Policy::FailClosed });
     handover.table.lead(1, waiter(0), [OLD].into_iter());
     handover.table.register(OLD, waiter(0));
     for now in (0..END_MS).step_by(usize::try_from(STEP_MS).expect("small")) {

@@ -1,7 +1,6 @@
 //! Histories that each violate one invariant. They show that every checker can fail.
 
 use super::*;
-use crate::simulation::history::BatchName;
 
 const LOG: Log = Log(0);
 const OWNER: NodeRun = NodeRun { node: 1, storage: 0, incarnation: 1 };
@@ -19,8 +18,8 @@ fn acknowledged(number: u32) -> Event {
     Event::Acknowledged { log: LOG, by: OWNER, placed: batch(number), expected: None }
 }
 
-fn owns(term: u32, index: u64) -> Event {
-    Event::Owns { log: LOG, by: OWNER, epoch: epoch(term), point: (0, index) }
+fn owns(term: u32) -> Event {
+    Event::Owns { log: LOG, by: OWNER, epoch: epoch(term) }
 }
 
 fn whole(batches: Vec<PlacedBatch>) -> Event {
@@ -33,7 +32,7 @@ fn whole(batches: Vec<PlacedBatch>) -> Event {
 /// Checks a history that creates the partition and then has one event per millisecond.
 fn found_in(events: impl IntoIterator<Item = Event>) -> Vec<Invariant> {
     let mut history = History::default();
-    let admitted = Event::Created { log: LOG, index: 3, policy: Policy::FailClosed };
+    let admitted = Event::Created { log: LOG, policy: Policy::FailClosed };
     for (at, event) in (0..).zip([admitted].into_iter().chain(events)) {
         history.note(Duration::from_millis(at), event);
     }
@@ -42,7 +41,7 @@ fn found_in(events: impl IntoIterator<Item = Event>) -> Vec<Invariant> {
 
 #[test]
 fn valid_history_has_no_violation() {
-    let events = [owns(1, 3), acknowledged(0), acknowledged(1), whole(vec![batch(0), batch(1)])];
+    let events = [owns(1), acknowledged(0), acknowledged(1), whole(vec![batch(0), batch(1)])];
 
     assert_eq!(found_in(events), []);
 }
@@ -51,8 +50,8 @@ fn valid_history_has_no_violation() {
 fn lost_and_duplicated_batches_are_detected() {
     let again = PlacedBatch { start: 1, end: 2, ..batch(0) };
 
-    assert_eq!(found_in([owns(1, 3), acknowledged(0), whole(vec![])]), [Invariant::I2]);
-    assert_eq!(found_in([owns(1, 3), whole(vec![batch(0), again])]), [Invariant::I2]);
+    assert_eq!(found_in([owns(1), acknowledged(0), whole(vec![])]), [Invariant::I2]);
+    assert_eq!(found_in([owns(1), whole(vec![batch(0), again])]), [Invariant::I2]);
 }
 
 #[test]
@@ -86,8 +85,13 @@ fn deletion_without_a_limit_or_by_a_lifted_one_is_detected() {
 }
 
 #[test]
-fn uncommitted_and_forgotten_partitions_are_detected() {
-    assert_eq!(found_in([owns(1, 2)]), [Invariant::I7]);
+fn refused_and_forgotten_partitions_are_detected() {
+    let refused = || Event::CreationRefused { log: Log(1) };
+    let on_a_node = Event::Promising { log: Log(1), by: OWNER, epoch: epoch(1) };
+
+    assert_eq!(found_in([refused(), Event::Listed { logs: vec![LOG] }]), []);
+    assert_eq!(found_in([refused(), Event::Listed { logs: vec![LOG, Log(1)] }]), [Invariant::I7]);
+    assert_eq!(found_in([on_a_node, refused()]), [Invariant::I7]);
     assert_eq!(found_in([Event::Listed { logs: vec![] }]), [Invariant::I7]);
 }
 
@@ -96,8 +100,8 @@ fn out_of_order_pushes_are_detected() {
     let applied = |index| Event::Applied { by: OWNER, point: (0, index) };
 
     assert_eq!(found_in([applied(5), applied(4)]), [Invariant::I8]);
-    assert_eq!(found_in([applied(5), owns(1, 4)]), [Invariant::I8]);
-    assert_eq!(found_in([applied(5), owns(1, 5), applied(6)]), []);
+    assert_eq!(found_in([owns(2), owns(1)]), [Invariant::I4, Invariant::I8]);
+    assert_eq!(found_in([applied(5), owns(1), applied(6), owns(2)]), []);
 }
 
 #[test]
@@ -107,15 +111,8 @@ fn acknowledgement_after_a_device_error_or_a_release_is_detected() {
         Event::AppendRequested { log: LOG, of: OWNER, batch: BatchName { client: 1, number: 0 } };
     let released = Event::Released { log: LOG, by: OWNER, epoch: epoch(1) };
 
-    assert_eq!(found_in([owns(1, 3), stopped, asked, acknowledged(0)]), [Invariant::I9]);
-    assert_eq!(found_in([owns(1, 3), released, acknowledged(0)]), [Invariant::I9]);
-}
-
-#[test]
-fn partition_that_is_never_served_again_is_detected() {
-    let unserved = Event::Unserved { log: LOG, last: String::new() };
-
-    assert_eq!(found_in([unserved]), [Invariant::Served]);
+    assert_eq!(found_in([owns(1), stopped, asked, acknowledged(0)]), [Invariant::I9]);
+    assert_eq!(found_in([owns(1), released, acknowledged(0)]), [Invariant::I9]);
 }
 
 #[test]
@@ -134,19 +131,16 @@ fn stopped_clocks_excuse_only_their_own_deposed_owner_and_only_temporarily() {
     assert_eq!(found_in([stop_clocks(OWNER, 9), concurrent_owners()]), []);
     assert_eq!(found_in([stop_clocks(OWNER, 2), concurrent_owners()]), [Invariant::I5]);
     assert_eq!(found_in([stop_clocks(next, 9), concurrent_owners()]), [Invariant::I5]);
-    assert_eq!(
-        found_in([stop_clocks(OWNER, 9), owns(1, 3), acknowledged(0), stale]),
-        [Invariant::I5]
-    );
+    assert_eq!(found_in([stop_clocks(OWNER, 9), owns(1), acknowledged(0), stale]), [Invariant::I5]);
 }
 
 #[test]
 fn second_owner_of_an_epoch_and_epochs_that_fall_are_detected() {
     let by = NodeRun { node: 2, ..OWNER };
-    let second = Event::Owns { log: LOG, by, epoch: epoch(1), point: (0, 3) };
+    let second = Event::Owns { log: LOG, by, epoch: epoch(1) };
     let falling = vec![PlacedBatch { epoch: epoch(2), ..batch(0) }, batch(1)];
 
-    assert_eq!(found_in([owns(1, 3), second]), [Invariant::I1]);
+    assert_eq!(found_in([owns(1), second]), [Invariant::I1]);
     assert_eq!(found_in([whole(falling)]), [Invariant::I1]);
 }
 
@@ -154,8 +148,8 @@ fn second_owner_of_an_epoch_and_epochs_that_fall_are_detected() {
 fn acknowledgement_that_a_seal_has_missed_is_detected() {
     let sealed_at = |end| Event::Sealed { log: LOG, epoch: epoch(2), winner: (epoch(1), end) };
 
-    assert_eq!(found_in([owns(1, 3), sealed_at(0), acknowledged(0)]), [Invariant::I3]);
-    assert_eq!(found_in([owns(1, 3), sealed_at(1), acknowledged(0)]), []);
+    assert_eq!(found_in([owns(1), sealed_at(0), acknowledged(0)]), [Invariant::I3]);
+    assert_eq!(found_in([owns(1), sealed_at(1), acknowledged(0)]), []);
 }
 
 #[test]
@@ -166,14 +160,21 @@ fn promise_that_decreases_is_detected() {
 }
 
 #[test]
+fn crash_undoes_only_a_promise_that_was_not_durable() {
+    let promising = |by, term| Event::Promising { log: LOG, by, epoch: epoch(term) };
+    let restarted = NodeRun { incarnation: 2, ..OWNER };
+
+    assert_eq!(found_in([promising(OWNER, 2), promising(restarted, 1)]), []);
+    assert_eq!(found_in([promising(OWNER, 2), promising(OWNER, 1)]), [Invariant::I4]);
+    assert_eq!(found_in([owns(2), promising(restarted, 1)]), [Invariant::I4]);
+}
+
+#[test]
 fn read_of_an_uncommitted_record_is_detected() {
     let batches = vec![batch(0)];
     let found = ReadResult { log: LOG, by: OWNER, began: Duration::ZERO, committed: 0, batches };
 
-    assert_eq!(
-        found_in([owns(1, 3), Event::Read { kind: ReadKind::Fresh, found }]),
-        [Invariant::I6]
-    );
+    assert_eq!(found_in([owns(1), Event::Read { kind: ReadKind::Fresh, found }]), [Invariant::I6]);
 }
 
 #[test]

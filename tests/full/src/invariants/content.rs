@@ -4,7 +4,8 @@
 use std::ops::Range;
 
 use fastrand::Rng;
-use palisade_engine::{RecordBatch, StoredBatch};
+use palisade_engine::error::ReadError;
+use palisade_engine::{Partition, Read, RecordBatch, StoredBatch};
 
 use super::history::{BatchName, PlacedBatch};
 
@@ -22,15 +23,20 @@ const LONG_BYTES: usize = 12 << 10;
 
 /// The clients from this number on send larger and more frequent large batches, which fill the
 /// journal's bulk files.
-pub(super) const BULK_CLIENT_FIRST: u32 = 1_000;
+pub(crate) const BULK_CLIENT_FIRST: u32 = 1_000;
 const BULK_ONE_OF: u32 = 5;
 const BULK_BYTES: Range<usize> = 32 << 10..60 << 10;
 
 /// The size of the batch name at the start of the first record.
 const NAME_BYTES: usize = 8;
 
+/// The size of each read when a whole log is read.
+const READ_BYTES: usize = 64 << 10;
+
 /// Builds the batch with this name.
-pub(super) fn batch_of(name: BatchName) -> RecordBatch {
+#[expect(clippy::missing_panics_doc, reason = "the records are small")]
+#[must_use]
+pub fn batch_of(name: BatchName) -> RecordBatch {
     let mut batch = RecordBatch::builder();
     for record in records_of(name) {
         batch.push(&record).expect("the records fit in a batch");
@@ -60,13 +66,44 @@ fn records_of(name: BatchName) -> impl Iterator<Item = Vec<u8>> {
 }
 
 /// Identifies a stored batch and its offsets.
-pub(super) fn placed(stored: &StoredBatch) -> PlacedBatch {
+#[must_use]
+pub fn placed(stored: &StoredBatch) -> PlacedBatch {
     PlacedBatch {
         batch: name_of(stored),
         start: stored.base_offset().0,
         end: stored.next_offset().0,
         epoch: stored.epoch(),
     }
+}
+
+/// Returns the log start, the committed offset and the batches between them. It starts again if the
+/// log is trimmed meanwhile.
+///
+/// # Errors
+///
+/// A read has failed.
+pub async fn read_whole(partition: &Partition) -> Result<(u64, u64, Vec<PlacedBatch>), ReadError> {
+    let end = partition.watermarks().committed;
+    let mut committed = end;
+    let mut log_start = partition.watermarks().log_start;
+    let mut from = log_start;
+    let mut batches = Vec::new();
+    while from < end {
+        match partition.read(Read { bytes_max: READ_BYTES, ..Read::from(from) }).await {
+            Ok(answer) => {
+                batches.extend(answer.batches.iter().map(placed));
+                from = answer.next_offset;
+                committed = answer.watermarks.committed;
+            }
+            Err(ReadError::BelowLogStart { log_start: trimmed, .. }) => {
+                log_start = trimmed;
+                from = trimmed.min(end);
+                batches.clear();
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    Ok((log_start.0, committed.0, batches))
 }
 
 /// The name of a stored batch, or `None` if any record differs from what its client sent.
