@@ -682,9 +682,8 @@ impl Partition {
     /// match, so that a read from the result reports them.
     ///
     /// An index on disk leads to the batch if the timestamps keep pace with the append times, and
-    /// otherwise to a span of 4 MiB, or about 1/100 of a longer log. The index lacks the records of
-    /// release 0.2.0 and the last ones before a crash, so the first search after an open reads
-    /// them.
+    /// otherwise to a span of 4 MiB, or about 1/100 of a longer log. The index lacks the records in
+    /// format 2 and the last ones before a crash, so the first search after an open reads them.
     ///
     /// # Errors
     ///

@@ -36,7 +36,6 @@ use self::machine::Machine;
 use self::run::{Coverage, Run};
 use crate::world::seed_range;
 
-/// These include seeds that lose records and waste space in release 0.2.0.
 const SEEDS: Range<u64> = 30..85;
 
 /// In these seeds, the journal gets space for its first waiter without a write.

@@ -32,9 +32,8 @@ pub struct Catalog {
     /// An id of each node's file system, by the node's name. Nodes with one id share their room.
     #[serde(default)]
     pub file_systems: BTreeMap<String, String>,
-    /// The voter's time, in milliseconds since 1970. Release 0.3.0 does not report it.
-    #[serde(default)]
-    pub time_ms: Option<u64>,
+    /// The voter's time, in milliseconds since 1970.
+    pub time_ms: u64,
     /// The nodes that may get new replicas, but do not report to this voter, or have not measured
     /// their disk yet.
     #[serde(default)]
@@ -104,7 +103,7 @@ impl Catalog {
             silent_nodes,
             unclaimed: view.unclaimed().names(view).map(str::to_owned).collect(),
             unheard_nodes: view.unclaimed().awaited(view).map(|node| node.name.clone()).collect(),
-            time_ms: Some(HostClock.wall().0 / 1000),
+            time_ms: HostClock.wall().0 / 1000,
         }
     }
 }

@@ -80,8 +80,7 @@ impl Target for Cluster {
 
     fn clock(&self) -> BoxFuture<'_, Result<SiteClock>> {
         Box::pin(async move {
-            let own_ms = || crate::now().timestamp_millis().try_into().unwrap_or(0);
-            let time_ms: u64 = self.catalog().await?.time_ms.unwrap_or_else(own_ms);
+            let time_ms = self.catalog().await?.time_ms;
             Ok(SiteClock::showing(WallTime(time_ms.saturating_mul(1000))))
         })
     }
