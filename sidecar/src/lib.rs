@@ -36,7 +36,7 @@
 //!
 //!     let address = node.data_address().ok_or("the node is not listening")?;
 //!     let client = DataClient::new(DataClientConfig::new(vec![address.to_string()]));
-//!     let mut batch = RecordBatch::builder(64);
+//!     let mut batch = RecordBatch::builder();
 //!     batch.push(b"one cup of tea")?;
 //!     client.append("orders", 0, batch.finish(), AppendOptions::default()).await?;
 //!

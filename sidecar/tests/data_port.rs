@@ -49,7 +49,7 @@ async fn encoded_batches_are_replicated() {
         .filter(|it| it.is_available());
     let count = codecs.clone().count() as u64;
     for codec in codecs {
-        let mut batch = RecordBatch::builder(0);
+        let mut batch = RecordBatch::builder();
         let record = Record::new(&value)
             .with_key(b"k")
             .with_headers(&[("h", b"1")])
@@ -60,8 +60,8 @@ async fn encoded_batches_are_replicated() {
             .await
             .unwrap();
     }
-    let opaque = palisade_engine::RecordBatch::opaque("foreign".into(), 50).unwrap();
-    client.append("s", 0, opaque.into(), AppendOptions::default()).await.unwrap();
+    let opaque = RecordBatch::opaque("foreign".into(), 50).unwrap();
+    client.append("s", 0, opaque, AppendOptions::default()).await.unwrap();
 
     for from in 0..count {
         let read = client.read("s", 0, from, 1, Duration::ZERO).await.unwrap();
@@ -254,8 +254,8 @@ async fn large_appends_that_are_invalid_get_typed_refusals_and_the_connection_go
     };
 
     let oversized = send(vec![0; 9 << 20].into(), 0).await;
-    let corrupt = send(valid.payload().clone(), !valid.payload_crc()).await;
-    let appended = send(valid.payload().clone(), valid.payload_crc()).await;
+    let corrupt = send(valid.shared_payload().clone(), !valid.payload_crc()).await;
+    let appended = send(valid.shared_payload().clone(), valid.payload_crc()).await;
 
     assert!(
         matches!(oversized, Response::Failed(DataError::BatchTooLarge { .. })),
@@ -315,7 +315,7 @@ async fn readers_of_a_group_share_a_subscription_and_can_seek() {
     let group = &ReadGroup::default();
     let follow = async |partition| {
         let add = async || {
-            let mut batch = RecordBatch::builder(0);
+            let mut batch = RecordBatch::builder();
             batch.push_record(&Record::new(b"tea")).unwrap();
             client.append("s", partition, batch.finish(), AppendOptions::default()).await.unwrap()
         };

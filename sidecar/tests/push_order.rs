@@ -1,7 +1,7 @@
 //! Tests a node against scripted voters: late pushes from a deposed leader, and voters that stop
 //! reading.
 
-use palisade_engine::id::PartitionId;
+use palisade_engine::id::{NodeId, PartitionId};
 use std::time::Duration;
 
 use crate::harness::{TIMEOUT, timings, until};
@@ -33,7 +33,7 @@ fn grant(index: u32, term: u64, storage_id: u128) -> GrantFrame {
         partition: PartitionId::new(5, index),
         stream_name: "orders".to_owned(),
         epoch: term << 32 | 1,
-        replicas: vec![Replica { node: 1, storage_id }],
+        replicas: vec![Replica { node: NodeId::of(1), storage_id }],
         ack_quorum: 1,
         policy: Policy::ServeSettled,
         loss_generation: 0,
@@ -65,7 +65,7 @@ async fn serve(listener: TcpListener, lanes: mpsc::Sender<(TcpStream, u128)>) {
                         return send(&mut stream, &FromVoter::NotBehind).await.unwrap();
                     };
                     let registered = Registered {
-                        node: 1,
+                        node: NodeId::of(1),
                         cluster: CLUSTER,
                         at: at(1),
                         lease_us: 1_000_000,

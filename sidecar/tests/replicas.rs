@@ -6,12 +6,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use palisade_engine::ShardIndex;
+use palisade_engine::id::NodeId;
 use palisade_sidecar::Timings;
 use palisade_sidecar::client::DataClient;
 use palisade_sidecar::types::{Duty, Kept, KeptBecause, Policy, Reason, Refusal, ReplicaFault};
-use palisade_sidecar_metadata::state::{
-    AlterStream, Command, NodeId, Partition, PartitionId, View,
-};
+use palisade_sidecar_metadata::state::{AlterStream, Command, Partition, PartitionId, View};
 use palisade_sidecar_voter::member::MetadataRole;
 use palisade_sidecar_voter::what_if::can_stop;
 use tokio::time::Instant;

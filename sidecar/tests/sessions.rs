@@ -3,8 +3,9 @@
 
 use std::time::Duration;
 
+use palisade_engine::id::{NodeId, StorageId};
 use palisade_sidecar::types::{Duty, HelloRefusal, Lane, Refusal};
-use palisade_sidecar_metadata::state::{Command, DirectoryHistory, StorageId};
+use palisade_sidecar_metadata::state::{Command, DirectoryHistory};
 use palisade_sidecar_metadata::status::Answer;
 use palisade_sidecar_metadata::wire::NEWEST_VERSION;
 use palisade_sidecar_metadata::wire::frame::{MESSAGE_BYTES_MAX, receive, send, send_encoded};
@@ -60,7 +61,7 @@ struct FakeNode {
 }
 
 impl FakeNode {
-    fn hello(&self, lane: Lane, cluster: Option<u128>, node: Option<u32>) -> Hello {
+    fn hello(&self, lane: Lane, cluster: Option<u128>, node: Option<NodeId>) -> Hello {
         Hello { lane, cluster, name: self.name.to_owned(), node, incarnation: self.incarnation }
     }
 
@@ -69,7 +70,7 @@ impl FakeNode {
         let hello = self.hello(Lane::Control, None, None);
         let (mut lane, answer) = open(address, &hello).await;
         assert!(matches!(answer, HelloAnswer::Welcome(_)), "{answer:?}");
-        let mut history = DirectoryHistory::new(StorageId(uuid::Uuid::from_u128(7)), 1);
+        let mut history = DirectoryHistory::new(StorageId(7), 1);
         (2..=self.incarnation).for_each(|start| history.begin(start.into()));
         let registration = Registration {
             name: self.name.to_owned(),
@@ -213,7 +214,7 @@ async fn grants_are_pushed_in_full_then_as_deltas_and_a_new_incarnation_gets_new
     admit(cluster.voters.voter(leader), delete).await;
     follow(&mut lane, &mut held, <[GrantFrame]>::is_empty).await;
 
-    let old = node.hello(Lane::Lease, Some(cluster.cluster()), Some(1));
+    let old = node.hello(Lane::Lease, Some(cluster.cluster()), Some(NodeId::of(1)));
     let (_, answer) = open(&cluster.address(leader), &old).await;
     let refused = HelloRefusal::Incarnation { incarnation: 1 };
     assert_eq!(answer, HelloAnswer::Refused(refused));
@@ -316,7 +317,7 @@ async fn node_waits_to_be_admitted_under_manual_admission() {
     let duty = |duty| Command::SetDuty { node: id, duty, expected_version: None };
     admit(voter, duty(Duty::Serving)).await;
     let (_lane, registered, _) = cluster.register(&node).await;
-    assert_eq!(registered.node, id.0);
+    assert_eq!(registered.node, id);
     admit(voter, create("orders", 1)).await;
     let again = voter.propose(duty(Duty::Waiting), TIMEOUT).await;
     assert!(matches!(again, Answer::Refused { reason: Refusal::NodeAdmitted { .. }, .. }));

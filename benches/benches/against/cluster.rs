@@ -159,7 +159,7 @@ async fn append_to_each(
 }
 
 async fn append(client: &DataClient, partition: u32) -> anyhow::Result<()> {
-    let mut batch = RecordBatch::builder(0);
+    let mut batch = RecordBatch::builder();
     batch.push(b"record")?;
     let mut producer = ProducerClient::new(client.clone(), STREAM, partition);
     producer.append(batch.finish(), AppendOptions::default()).await?;

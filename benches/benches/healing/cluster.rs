@@ -118,7 +118,7 @@ impl Cluster {
 
 /// Returns a batch with one record of this size.
 pub(crate) fn batch_of(bytes: usize) -> RecordBatch {
-    let mut batch = RecordBatch::builder(bytes);
+    let mut batch = RecordBatch::builder();
     batch.push(&vec![7; bytes]).expect("the record fits");
     batch.finish()
 }

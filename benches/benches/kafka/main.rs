@@ -28,7 +28,6 @@ use palisade_benches::stopwatch::Stopwatch;
 use palisade_engine::Partition;
 use palisade_kafka::{Broker, BrokerConfig};
 use palisade_kafka_records::BatchBuilder;
-use palisade_sidecar::client::RecordBatch;
 use palisade_sidecar::types::StreamKind;
 
 const RECORD_BYTES: usize = 1 << 10;
@@ -47,7 +46,7 @@ impl<'a> Topic<'a> {
         cluster.create(&name, StreamKind::Log, 1);
         let client = cluster.client.clone();
         let stream = name.clone();
-        let first = batch_of(1, 1).into();
+        let first = batch_of(1, 1);
         let once = AppendWork { count: 1, window: 1 };
         cluster.run(async move { cluster::append(&client, (&stream, 1), &first, once).await });
         let owned = cluster.members.nodes.iter().zip(brokers).find_map(|(node, broker)| {
@@ -86,7 +85,7 @@ impl<'a> Topic<'a> {
     }
 
     fn append(&self, records: u16, work: AppendWork) -> f64 {
-        let batch = RecordBatch::from(batch_of(records.into(), RECORD_BYTES));
+        let batch = batch_of(records.into(), RECORD_BYTES);
         let client = self.cluster.client.clone();
         let name = self.name.clone();
         self.trim();

@@ -20,12 +20,13 @@ use palisade_benches::ratio::{
     Comparison, RatioTable, is_measuring, is_tracking, is_wanted, rounds, scaled, scaled_time,
 };
 use palisade_benches::scratch::Scratch;
+use palisade_engine::id::StorageId;
 use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::Clock;
 use palisade_sidecar::LeaseAccount;
 use palisade_sidecar::Timings;
 use palisade_sidecar::types::OperationId;
-use palisade_sidecar_metadata::state::{Command, Done, Proposal, RegisterNode, StorageId, View};
+use palisade_sidecar_metadata::state::{Command, Done, Proposal, RegisterNode, View};
 use palisade_sidecar_metadata::status::Answer;
 use palisade_sidecar_voter::member::MetadataRole;
 
@@ -291,7 +292,7 @@ fn track(criterion: &mut Criterion) {
             name: format!("n{number}"),
             rack: String::new(),
             incarnation: 1,
-            storage: StorageId(uuid::Uuid::from_u128(number.into())),
+            storage: StorageId(number.into()),
             data_address: "127.0.0.1:1".into(),
             admin_address: "127.0.0.1:2".into(),
             known_as: None,

@@ -8,7 +8,6 @@ use palisade_benches::load::AppendWork;
 use palisade_benches::stopwatch::Stopwatch;
 use palisade_engine::{Engine, Partition};
 use palisade_sidecar::NodeAgent;
-use palisade_sidecar::client::RecordBatch;
 use palisade_sidecar::types::StreamKind;
 
 use crate::cluster::{self, Cluster};
@@ -49,7 +48,7 @@ impl Node {
         batch: &palisade_engine::RecordBatch,
         work: AppendWork,
     ) -> Duration {
-        let batch = RecordBatch::from(batch.clone());
+        let batch = batch.clone();
         let client = self.cluster.client.clone();
         let stream = stream.to_owned();
         self.cluster.run(async move {

@@ -45,7 +45,7 @@ fn create(cluster: &Cluster, name: &'static str, kind: StreamKind, partitions: u
 }
 
 fn batch() -> RecordBatch {
-    batch_of(BATCH_RECORDS.into(), 1024).into()
+    batch_of(BATCH_RECORDS.into(), 1024)
 }
 
 /// Returns the batches of one round, which every partition gets equally, and their records.
@@ -139,7 +139,7 @@ fn compare_commits(table: &mut RatioTable, cluster: &Cluster) {
     let log = create(cluster, "read", StreamKind::Log, 1);
     let rounds = scaled(15);
     let count = GROUPS as u64 * rounds;
-    let small = RecordBatch::from(batch_of(1, 100));
+    let small = batch_of(1, 100);
     cluster.run(log.clone().produce(small.clone(), rounds, SMALL_WINDOW));
     let groups = GroupClient::new(cluster.client.clone(), log.name);
     let members = cluster.run(async move {

@@ -193,7 +193,7 @@ impl Processes {
     }
 
     async fn append(&self, partition: u32) {
-        let mut batch = RecordBatch::builder(16);
+        let mut batch = RecordBatch::builder();
         batch.push(b"record").expect("a short record");
         let known = self.producers.borrow_mut().remove(&partition);
         let mut producer =

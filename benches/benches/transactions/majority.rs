@@ -51,7 +51,7 @@ async fn start(directory: &Path) -> (InProcess, Vec<TransactionClient>) {
 }
 
 async fn commit_rate(producers: &mut [TransactionClient]) -> f64 {
-    let batch: RecordBatch = batch_of(1, 1024).into();
+    let batch: RecordBatch = batch_of(1, 1024);
     let clock = Stopwatch::start();
     let run = async |producer: &mut TransactionClient| {
         let mut count = 0;

@@ -12,6 +12,7 @@ pub const BLOCK_BYTES: usize = 4096;
 
 /// The index of a record in its partition, starting at 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Offset(pub u64);
 
 impl Offset {
@@ -85,6 +86,8 @@ impl fmt::Display for Position {
 /// The id of a node, a process that serves records. It starts at 1 and fits the 24 bits that an
 /// [`Epoch`] has for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(try_from = "u32"))]
 pub struct NodeId(u32);
 
 impl NodeId {
@@ -99,10 +102,29 @@ impl NodeId {
         (1..=Self::MAX).contains(&id).then_some(NodeId(id))
     }
 
+    /// Returns the id with a number that is known to be valid, such as a constant.
+    ///
+    /// # Panics
+    ///
+    /// Unless `id` is between 1 and [`NodeId::MAX`].
+    #[must_use]
+    pub const fn of(id: u32) -> NodeId {
+        assert!(1 <= id && id <= Self::MAX, "node ids start at 1 and fit 24 bits");
+        NodeId(id)
+    }
+
     /// Returns the id as an integer.
     #[must_use]
     pub fn get(self) -> u32 {
         self.0
+    }
+}
+
+impl TryFrom<u32> for NodeId {
+    type Error = &'static str;
+
+    fn try_from(id: u32) -> Result<NodeId, Self::Error> {
+        NodeId::new(id).ok_or("node ids start at 1 and fit 24 bits")
     }
 }
 
@@ -121,6 +143,7 @@ impl fmt::Display for NodeId {
 /// Node 0 means that there is no owner yet: `(t, 0, 0)` is the promise requested for term `t`, and
 /// is below the epoch of any owner in that term.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Epoch(u64);
 
 impl Epoch {
@@ -149,6 +172,17 @@ impl Epoch {
     #[must_use]
     pub fn from_packed(packed: u64) -> Epoch {
         Epoch(packed)
+    }
+
+    /// Parses the display form, `TERM.BALLOT.NODE`.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Epoch> {
+        let mut parts = text.split('.');
+        let term: u32 = parts.next()?.parse().ok()?;
+        let ballot: u8 = parts.next()?.parse().ok()?;
+        let node: u32 = parts.next()?.parse().ok()?;
+        let is_valid = parts.next().is_none() && node <= NodeId::MAX;
+        is_valid.then(|| Epoch(u64::from(term) << 32 | u64::from(ballot) << 24 | u64::from(node)))
     }
 
     /// Packs the epoch into a `u64`, preserving the order of epochs.
@@ -203,7 +237,23 @@ impl fmt::Display for StreamId {
 
 /// The id of a data directory. A wiped or restored directory gets a new one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(from = "uuid::Uuid", into = "uuid::Uuid"))]
 pub struct StorageId(pub u128);
+
+#[cfg(feature = "serde")]
+impl From<uuid::Uuid> for StorageId {
+    fn from(uuid: uuid::Uuid) -> StorageId {
+        StorageId(uuid.as_u128())
+    }
+}
+
+#[cfg(feature = "serde")]
+impl From<StorageId> for uuid::Uuid {
+    fn from(id: StorageId) -> uuid::Uuid {
+        uuid::Uuid::from_u128(id.0)
+    }
+}
 
 impl fmt::Display for StorageId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -396,6 +446,16 @@ pub enum NameError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn parsed_epoch_is_displayed_unchanged() {
+        for text in ["0.0.0", "7.0.0", "7.3.0", "7.3.2", "4294967295.255.16777215"] {
+            assert_eq!(Epoch::parse(text).unwrap().to_string(), text);
+        }
+        for text in ["7.0", "7.0.1.1", "7.256.1", "7.0.16777216"] {
+            assert_eq!(Epoch::parse(text), None, "{text}");
+        }
+    }
 
     #[test]
     fn packed_epochs_order_by_term_then_ballot_then_node() {

@@ -10,6 +10,7 @@ use crate::id::{Epoch, Offset};
 /// that ends at the higher point contains everything that can have been committed in either. The
 /// default is the start of every log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct LogPoint {
     /// The epoch of the last entry, a batch or a marker.
     pub epoch: Epoch,

@@ -107,6 +107,12 @@ impl RecordBatchBuilder {
         BATCH_HEADER_BYTES + self.payload.len()
     }
 
+    /// Returns the size of the payload so far, without the batch's header.
+    #[must_use]
+    pub fn payload_bytes(&self) -> usize {
+        self.payload.len()
+    }
+
     /// Computes the payload's checksum and returns the batch.
     #[must_use]
     pub fn finish(self) -> RecordBatch {

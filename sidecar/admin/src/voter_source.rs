@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
+use palisade_engine::id::NodeId;
 use palisade_engine::io::clock::Clock;
 use palisade_sidecar_metadata::api::{
     AdminAnswer, AdminChange, ChangeRequest, ConfigureRequest, CreateQueueRequest,
@@ -14,7 +15,7 @@ use palisade_sidecar_metadata::host::clock::HostClock;
 use palisade_sidecar_metadata::net::ports::Ports;
 use palisade_sidecar_metadata::security::Access;
 use palisade_sidecar_metadata::state::{
-    Command, Done, NEWEST_LAYOUT, NodeId, OperationId, Outcome, Refusal, Setting, StreamKind, View,
+    Command, Done, NEWEST_LAYOUT, OperationId, Outcome, Refusal, Setting, StreamKind, View,
 };
 use palisade_sidecar_metadata::status::{Answer, Consumers, VoterRequest};
 use palisade_sidecar_voter::member::MetadataRole;
@@ -47,9 +48,10 @@ impl AdminSource for VoterAdmin {
         let health = self.role.health();
         let mut nodes = NodeEntry::all(health.view());
         for node in &mut nodes {
-            node.silent = health.is_silent(NodeId(node.id));
+            let id = NodeId::of(node.id);
+            node.silent = health.is_silent(id);
             // Without a majority, a node that has restarted cannot register where it listens now.
-            if let Some(report) = health.report(NodeId(node.id)) {
+            if let Some(report) = health.report(id) {
                 node.data_address.clone_from(&report.data_address);
                 node.admin_address.clone_from(&report.admin_address);
             }

@@ -4,10 +4,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::stream;
-use palisade_engine::{Compression, Record};
+use palisade_engine::{Compression, Record, RecordBatch, RecordBatchBuilder};
 use palisade_sidecar_metadata::wire::WireError;
 use palisade_sidecar_metadata::wire::data::Durability;
-use palisade_sidecar_metadata::wire::records::{RecordBatch, RecordBatchBuilder};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
@@ -123,7 +122,7 @@ impl BatchingProducer {
         producer: ProducerClient,
         options: BatchingOptions,
     ) -> Result<BatchingProducer, ClientError> {
-        RecordBatch::builder(0).finish().compressed(options.compression)?;
+        RecordBatch::builder().finish().compressed(options.compression)?;
         let (state, filled, taken) = Default::default();
         let buffer = Arc::new(Buffer { options, state, filled, taken });
         Ok(BatchingProducer { task: tokio::spawn(buffer.clone().send_all(producer)), buffer })
@@ -184,7 +183,7 @@ impl Buffer {
             return Err(failure.clone());
         }
         let open = state.open.get_or_insert_with(|| OpenBatch {
-            records: RecordBatch::builder(0),
+            records: RecordBatch::builder(),
             outcome: watch::Sender::new(None),
             due: Instant::now() + self.options.linger,
             is_full: false,

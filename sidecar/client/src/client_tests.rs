@@ -104,7 +104,7 @@ fn client_of(nodes: &[&str]) -> DataClient {
 }
 
 fn batch() -> RecordBatch {
-    let mut batch = RecordBatch::builder(8);
+    let mut batch = RecordBatch::builder();
     batch.push(b"record").unwrap();
     batch.finish()
 }

@@ -1,5 +1,6 @@
 //! `DataClient`, which routes appends and reads to the owners of partitions.
 
+use palisade_engine::RecordBatch;
 use palisade_engine::id::PartitionId;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use palisade_sidecar_metadata::wire::data::{
     Response, Watermarks,
 };
 use palisade_sidecar_metadata::wire::reads::{Bounds, Guarantee, Origin};
-use palisade_sidecar_metadata::wire::records::{ReceivedBatch, RecordBatch};
+use palisade_sidecar_metadata::wire::records::ReceivedBatch;
 use palisade_sidecar_metadata::wire::session::StreamOwners;
 use palisade_sidecar_metadata::wire::transactions::{Claim, ParticipantCall, TransactionRequest};
 use tokio::time::Instant;
@@ -119,7 +120,7 @@ pub fn partition_of(key: &[u8], partitions: u32) -> u32 {
 /// let partition = partition_of(b"table 7", partitions);
 /// let tail = client.watermarks("orders", partition).await?.committed;
 ///
-/// let mut batch = RecordBatch::builder(64);
+/// let mut batch = RecordBatch::builder();
 /// batch.push(b"one cup of tea")?;
 /// let (read, appended) = tokio::try_join!(
 ///     client.read("orders", partition, tail, 1 << 20, Duration::from_secs(30)),
@@ -256,7 +257,7 @@ impl DataClient {
     ) -> Result<PendingAppend, ClientError> {
         let mut call = self.call(stream, partition, options.repeat(), Duration::ZERO, started);
         let make = |key| self.append_request(key, &batch, options);
-        let submitted = call.send(make, batch.payload().clone()).await;
+        let submitted = call.send(make, batch.shared_payload().clone()).await;
         let submitted = submitted.map_err(|error| unknown.clone().unwrap_or(error))?;
         Ok(PendingAppend {
             client: self.clone(),
@@ -798,7 +799,7 @@ impl PendingAppend {
                 let again = async {
                     call.recover(last).await?;
                     let make = |key| client.append_request(key, &batch, options);
-                    call.send(make, batch.payload().clone()).await
+                    call.send(make, batch.shared_payload().clone()).await
                 };
                 let submitted = match again.await {
                     Ok(submitted) => submitted,

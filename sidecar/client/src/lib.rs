@@ -57,7 +57,9 @@ pub use palisade_engine::queue::{DELAY_HEADER, Receipt, Settlement};
 #[doc(no_inline)]
 pub use palisade_engine::transactions::Decision;
 #[doc(no_inline)]
-pub use palisade_engine::{Compression, Record, RecordLayout, WallTime, error::BatchError};
+pub use palisade_engine::{
+    Compression, Record, RecordBatch, RecordBatchBuilder, RecordLayout, WallTime, error::BatchError,
+};
 #[doc(inline)]
 pub use palisade_sidecar_metadata::wire::consumers::{GroupPosition, QueueCounts, StoredOffset};
 #[doc(inline)]
@@ -65,9 +67,7 @@ pub use palisade_sidecar_metadata::wire::data::{
     Appended, BatchHead, DataError, Durability, Producer, Watermarks,
 };
 #[doc(inline)]
-pub use palisade_sidecar_metadata::wire::records::{
-    ReceivedBatch, RecordBatch, RecordBatchBuilder,
-};
+pub use palisade_sidecar_metadata::wire::records::ReceivedBatch;
 #[doc(inline)]
 pub use palisade_sidecar_metadata::wire::session::{PartitionOwner, StreamOwners};
 #[doc(inline)]

@@ -7,9 +7,8 @@ use std::collections::VecDeque;
 use std::pin::pin;
 
 use futures_util::{FutureExt, Stream, StreamExt};
-use palisade_engine::BATCHES_KEPT;
+use palisade_engine::{BATCHES_KEPT, RecordBatch};
 use palisade_sidecar_metadata::wire::data::{Appended, DataError};
-use palisade_sidecar_metadata::wire::records::RecordBatch;
 use tokio::time::Instant;
 
 use crate::data_client::{AppendOptions, Earlier, PendingAppend};

@@ -3,8 +3,8 @@
 //! The client assigns sequence numbers, and the engine deduplicates.
 
 use futures_util::Stream;
+use palisade_engine::RecordBatch;
 use palisade_sidecar_metadata::wire::data::{Appended, DataError, Producer};
-use palisade_sidecar_metadata::wire::records::RecordBatch;
 
 use crate::data_client::{AppendOptions, DataClient, Earlier, PendingAppend};
 use crate::error::ClientError;
@@ -27,7 +27,7 @@ use crate::retry::may_have_executed;
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let (node_address, node, voter, _directory) = start_cluster().await?;
 /// let client = DataClient::new(DataClientConfig::new(vec![node_address]));
-/// let mut batch = RecordBatch::builder(64);
+/// let mut batch = RecordBatch::builder();
 /// batch.push(b"one cup of tea")?;
 /// let batch = batch.finish();
 /// let options = AppendOptions::default();

@@ -218,7 +218,7 @@ impl Redrive<'_> {
             let records = batches.iter().map(|batch| u64::from(batch.records())).sum();
             for batch in batches {
                 let client = &self.queue.client;
-                let batch = batch.finish().into();
+                let batch = batch.finish();
                 client
                     .append(&self.queue.queue, partition, batch, AppendOptions::default())
                     .await?;

@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::Stream;
+use palisade_engine::RecordBatch;
 use palisade_engine::transactions::coordinator::Joining;
 use palisade_engine::transactions::{Decision, Session, TIMEOUT_DEFAULT};
 use palisade_sidecar_metadata::wire::data::{Appended, DataError};
-use palisade_sidecar_metadata::wire::records::RecordBatch;
 use palisade_sidecar_metadata::wire::transactions::{
     Claim, Ended, TransactionSummary, decision_of,
 };
@@ -36,7 +36,7 @@ use crate::{AppendOptions, ClientError, DataClient, GroupMember, ProducerClient}
 /// # let (node_address, node, voter, _directory) = start_cluster().await?;
 /// let client = DataClient::new(DataClientConfig::new(vec![node_address]));
 /// let mut producer = TransactionClient::start(client.clone(), "till 7").await?;
-/// let mut batch = RecordBatch::builder(64);
+/// let mut batch = RecordBatch::builder();
 /// batch.push(b"one cup of tea")?;
 ///
 /// let transaction = producer.begin().await?;

@@ -6,9 +6,10 @@
 
 use std::time::Duration;
 
+use palisade_engine::id::StorageId;
 use palisade_sidecar_metadata::net::backoff::Backoff;
 use palisade_sidecar_metadata::net::stream::Stream;
-use palisade_sidecar_metadata::state::{DirectoryHistory, StorageId};
+use palisade_sidecar_metadata::state::DirectoryHistory;
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::timings::Timings;
 use palisade_sidecar_metadata::wire::connector::Connector;
@@ -23,7 +24,6 @@ use palisade_sidecar_metadata::wire::session::{
 use palisade_sidecar_metadata::wire::{NEWEST_VERSION, WireError};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
-use uuid::Uuid;
 
 use crate::agent::session::connect::{self, ConnectError};
 use crate::agent::session::lease::renewal_timeout;
@@ -159,7 +159,7 @@ impl SimulatedNode {
             admin_address: "127.0.0.1:2".to_owned(),
             rack: String::new(),
             // Every run of a simulated node counts as the same start of its process.
-            history: DirectoryHistory::new(StorageId(Uuid::from_u128(storage_id)), 1),
+            history: DirectoryHistory::new(StorageId(storage_id), 1),
             host: String::new(),
             version: NEWEST_VERSION,
         }

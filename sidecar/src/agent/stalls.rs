@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use palisade_engine::Engine;
-use palisade_engine::id::PartitionId;
+use palisade_engine::id::{NodeId, PartitionId};
 use palisade_engine::io::clock::ClockReading;
 use palisade_engine::status::{PartitionStatus, ShardMetrics};
 use palisade_sidecar_metadata::state::stores_groups;
@@ -40,7 +40,7 @@ pub(crate) enum Yields {
     Nothing,
     /// Those that store groups or transactions, whose owners have to call other owners. One of
     /// these nodes must be a successor, or else every replica could yield.
-    GroupsTo(BTreeSet<u32>),
+    GroupsTo(BTreeSet<NodeId>),
     Everything,
 }
 
@@ -54,7 +54,7 @@ impl Yields {
             Yields::Nothing => false,
             Yields::GroupsTo(nodes) => {
                 stores_groups(partition.id.stream.0, partition.name.stream.as_str())
-                    && partition.successors.iter().any(|it| nodes.contains(&it.get()))
+                    && partition.successors.iter().any(|successor| nodes.contains(successor))
             }
             Yields::Everything => true,
         }

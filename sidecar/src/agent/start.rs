@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use palisade_engine::cluster::{Coordinator, RetentionGate};
-use palisade_engine::id::{NodeId, StorageId};
+use palisade_engine::id::StorageId;
 use palisade_engine::io::clock::Clock;
 use palisade_engine::{Engine, EngineConfig, ShardLimits};
 use palisade_engine_io::blocking::{BlockingDisk, TokioTransport};
@@ -40,10 +40,7 @@ impl EngineStarter {
                 |error: std::io::Error| NodeError::Listen { address, reason: error.to_string() };
             return context.addresses().reserve_data().map_err(failed);
         };
-        let node = NodeId::new(membership.node);
-        let node = node.ok_or(NodeError::Refused {
-            reason: "the assigned node id is out of range".to_owned(),
-        })?;
+        let node = membership.node;
         let config = context.config().clone();
         let scrub_bytes_per_second = config.scrub_bytes_per_second;
         let coordinator = Coordinator { node, cluster: membership.cluster };

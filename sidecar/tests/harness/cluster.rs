@@ -108,7 +108,7 @@ impl Cluster {
 }
 
 pub fn batch(records: &[&[u8]]) -> RecordBatch {
-    let mut builder = RecordBatch::builder(64);
+    let mut builder = RecordBatch::builder();
     for record in records {
         builder.push(record).unwrap();
     }

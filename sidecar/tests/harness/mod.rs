@@ -9,11 +9,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use palisade_cluster::Members;
+use palisade_engine::id::StorageId;
 use palisade_sidecar::types::{Policy, StreamKind};
 use palisade_sidecar::{Timings, VoterConfig};
-use palisade_sidecar_metadata::state::{
-    Command, CreateStream, RegisterNode, StorageId, StreamSettings,
-};
+use palisade_sidecar_metadata::state::{Command, CreateStream, RegisterNode, StreamSettings};
 use palisade_sidecar_metadata::status::Answer;
 use palisade_sidecar_voter::member::MetadataRole;
 use tokio::time::{Instant, sleep, timeout};
@@ -132,7 +131,7 @@ pub fn register(name: &str, incarnation: u64) -> Command {
         name: name.into(),
         rack: String::new(),
         incarnation,
-        storage: StorageId(uuid::Uuid::from_u128(name.len() as u128)),
+        storage: StorageId(name.len() as u128),
         data_address: "127.0.0.1:1".into(),
         admin_address: "127.0.0.1:2".into(),
         known_as: None,

@@ -5,9 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
-use palisade_sidecar_metadata::state::{
-    Node, NodeId, Partition, PartitionId, Policy, Refusal, View, name,
-};
+use palisade_engine::id::NodeId;
+use palisade_sidecar_metadata::state::{Node, Partition, PartitionId, Policy, Refusal, View, name};
 use palisade_sidecar_metadata::status::{
     Fate, MajorityView, Outlook, QuorumStatus, ReplicaState, StreamOutlook, VoterStatus,
     describe_impact, partitions_of,
@@ -322,12 +321,14 @@ fn first_stopped<'v>(
 
 #[cfg(test)]
 mod tests {
-    use palisade_sidecar_metadata::state::{Descriptor, Epoch, StorageId};
+    use palisade_engine::Epoch;
+    use palisade_engine::id::StorageId;
+    use palisade_sidecar_metadata::state::Descriptor;
 
     use super::*;
 
     fn partition(nodes: &[u32], ack_quorum: u8, owner: u32) -> Partition {
-        let replica_set = nodes.iter().map(|id| (NodeId(*id), StorageId(uuid::Uuid::nil())));
+        let replica_set = nodes.iter().map(|id| (NodeId::of(*id), StorageId(0)));
         Partition {
             descriptor: Descriptor {
                 term: 1,
@@ -338,7 +339,7 @@ mod tests {
                 loss_generation: 0,
                 successors: vec![],
             },
-            epoch: Epoch::named(1, NodeId(owner)),
+            epoch: Epoch::named(1, NodeId::of(owner)),
             incarnation: 1,
             version: 1,
             history: std::collections::VecDeque::new(),
@@ -389,7 +390,7 @@ mod tests {
         ];
         let policies = [Policy::FailClosed, Policy::ServeSettled, Policy::SelfElect];
         for (partition, gone, expected) in table {
-            let gone: BTreeSet<_> = gone.into_iter().map(NodeId).collect();
+            let gone: BTreeSet<_> = gone.into_iter().map(NodeId::of).collect();
             let serves = |node| !gone.contains(&node);
             for (policy, (held, lost)) in policies.into_iter().zip(expected) {
                 assert_eq!(fate(partition, 2, policy, serves, true), held, "{policy:?} {gone:?}");
@@ -405,7 +406,7 @@ mod tests {
 
         let fates = [false, true].map(|is_settled| {
             grown.is_settled = is_settled;
-            fate(&grown, 2, Policy::ServeSettled, |node| node != NodeId(1), true)
+            fate(&grown, 2, Policy::ServeSettled, |node| node != NodeId::of(1), true)
         });
 
         assert_eq!(fates, [Fate::Stops, Fate::Moves]);

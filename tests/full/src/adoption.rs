@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, ensure};
+use palisade_engine::id::NodeId;
 use palisade_sidecar::admin::{Adoption, SafeguardRequest, ToolChange};
-use palisade_sidecar_metadata::state::NodeId;
 use palisade_testkit::Cluster;
 use palisade_workload::target::{ADMIN_DEADLINE, until};
 
@@ -42,7 +42,7 @@ async fn unknown_streams(cluster: &Cluster) -> anyhow::Result<Vec<Adoption>> {
             let uuid = uuid::Uuid::from_u128(replica.id.stream.0);
             if !known.contains(&uuid) {
                 let holders = streams.entry((replica.name.stream.to_string(), uuid)).or_default();
-                holders.entry(NodeId(node.id)).or_default().push(replica.id.index.0);
+                holders.entry(NodeId::of(node.id)).or_default().push(replica.id.index.0);
             }
         }
     }

@@ -30,7 +30,7 @@ const LAST_ANSWER_MS: u64 = 1_500;
 const BACK_MS: u64 = 12_000;
 const PUSH_MS: u64 = 1_000;
 
-const OLD: Run = Run { node: 1, incarnation: 1 };
+const OLD: Run = Run { node: NodeId::of(1), incarnation: 1 };
 
 /// Two nodes and a leader. Times are in true milliseconds.
 struct Handover {

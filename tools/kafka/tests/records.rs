@@ -71,7 +71,7 @@ fn consumer_gets_past_the_opaque_batch_of_another_protocol() {
     let broker = Broker::start(&[]);
     let mut client = broker.connect();
     client.create("t", 1, &[]);
-    let opaque = RecordBatch::opaque("three records".into(), 3).unwrap().into();
+    let opaque = RecordBatch::opaque("three records".into(), 3).unwrap();
     let append =
         async { broker.data_client().append("t", 0, opaque, AppendOptions::default()).await };
     tokio::runtime::Runtime::new().unwrap().block_on(append).unwrap();

@@ -32,7 +32,7 @@ fn abandon(cluster: &Cluster, written: Written) {
         let transaction = producer.begin().await.unwrap();
         match written {
             Written::Record => {
-                let mut batch = RecordBatch::builder(16);
+                let mut batch = RecordBatch::builder();
                 batch.push(b"x").unwrap();
                 transaction.append("s", 0, batch.finish()).await.unwrap();
             }

@@ -131,7 +131,7 @@ fn restore_of_a_queue_continues_behind_a_crowd_of_producers() {
     runtime.block_on(async {
         let client = DataClient::new(DataClientConfig::new(vec![other.address("n1")]));
         let produce = async || {
-            let mut job = RecordBatch::builder(8);
+            let mut job = RecordBatch::builder();
             job.push(b"new").unwrap();
             let mut producer = ProducerClient::new(client.clone(), "q", 0);
             producer.append(job.finish(), AppendOptions::default()).await.unwrap();

@@ -23,7 +23,7 @@ pub(crate) fn fill(path: &Path) {
 }
 
 async fn append(client: &DataClient, record: &[u8]) -> Result<u64, ClientError> {
-    let mut batch = RecordBatch::builder(16);
+    let mut batch = RecordBatch::builder();
     batch.push(record).unwrap();
     let appended = client.append("orders", 0, batch.finish(), AppendOptions::default()).await;
     appended.map(|appended| appended.base_offset)

@@ -1,12 +1,12 @@
 //! Checks from outside that the status reports wrong clocks, stalled disks, lagging replicas and
 //! dead nodes.
 
+use palisade_engine::RecordBatch;
 use std::os::unix::fs::symlink;
 use std::process::Command;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use palisade_sidecar::client::{AppendOptions, DataClient, DataClientConfig};
-use palisade_sidecar_metadata::wire::records::RecordBatch;
 use palisade_test_host::mounted::{EXT4, FileSystem, Mounted};
 use serde_json::Value;
 
@@ -51,7 +51,7 @@ fn append(cluster: &Cluster) -> Duration {
     let running = NODES.iter().filter(|node| cluster.is_running(node));
     let config = DataClientConfig::new(running.map(|node| cluster.address(node)).collect());
     let client = DataClient::new(DataClientConfig { deadline: TIMEOUT, ..config });
-    let mut batch = RecordBatch::builder(16);
+    let mut batch = RecordBatch::builder();
     batch.push(b"record").unwrap();
     let appended =
         runtime.block_on(client.append("s", 0, batch.finish(), AppendOptions::default()));

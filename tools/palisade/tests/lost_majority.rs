@@ -1,13 +1,13 @@
 //! Checks from outside what each stream policy does when two of three voter processes are killed.
 //! See "When the majority is lost" in docs/OPERATIONS.md.
 
+use palisade_engine::RecordBatch;
 use std::time::Duration;
 
 use crate::harness::history::append_one;
 use crate::harness::partitions::{NODES, change, create, owned, owner};
 use crate::harness::{Cluster, TIMEOUT, TWO_SECONDS};
 use palisade_sidecar::client::{AppendOptions, DataClient, DataClientConfig};
-use palisade_sidecar_metadata::wire::records::RecordBatch;
 use serde_json::{Value, json};
 
 /// A blocking client for the data port of `n1`.
@@ -25,7 +25,7 @@ impl Client {
 
     /// Appends one record to the first partition, and returns its offset or the error.
     fn append(&self, stream: &str) -> Result<u64, String> {
-        let mut batch = RecordBatch::builder(16);
+        let mut batch = RecordBatch::builder();
         batch.push(b"record").unwrap();
         let append = self.data.append(stream, 0, batch.finish(), AppendOptions::default());
         let appended = self.runtime.block_on(append).map_err(|error| error.to_string())?;

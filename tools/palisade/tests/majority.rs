@@ -1,11 +1,11 @@
 //! Tests how the processes behave while the metadata majority is lost, partitioned, moved or not
 //! yet formed.
 
+use palisade_engine::RecordBatch;
 use std::time::Duration;
 
 use crate::harness::{Answer, Cluster, TWO_SECONDS};
 use palisade_sidecar::client::{AppendOptions, DataClient, DataClientConfig};
-use palisade_sidecar_metadata::wire::records::RecordBatch;
 use serde_json::{Value, json};
 
 /// A fast election takes at most half a second, but a few split votes may come first.
@@ -29,7 +29,7 @@ fn append_and_read(cluster: &Cluster, stream: &str, record: &str) -> Vec<String>
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
         let client = DataClient::new(DataClientConfig::new(vec![cluster.address("n1")]));
-        let mut batch = RecordBatch::builder(record.len());
+        let mut batch = RecordBatch::builder();
         batch.push(record.as_bytes()).unwrap();
         client.append(stream, 0, batch.finish(), AppendOptions::default()).await.unwrap();
         let read = client.read(stream, 0, 0, 1 << 20, Duration::ZERO).await.unwrap();
@@ -298,7 +298,7 @@ fn append_until_acknowledged(cluster: &Cluster, through: &str, record: &str) -> 
     let found = std::cell::RefCell::new(Vec::new());
     cluster.until(&format!("{record} is acknowledged"), || {
         runtime.block_on(async {
-            let mut batch = RecordBatch::builder(record.len());
+            let mut batch = RecordBatch::builder();
             batch.push(record.as_bytes()).unwrap();
             let options = AppendOptions::default();
             if client.append("s", 0, batch.finish(), options).await.is_err() {

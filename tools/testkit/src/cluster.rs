@@ -200,8 +200,8 @@ impl Cluster {
         self.note(format!("the disk of {member} is filled, except for {free_bytes} bytes"));
     }
 
-    /// Fails one write or sync on a member's disk, after `spared` others. The replicas that it stops
-    /// come back with the next start of the process, as after a [`Fault::Kill`].
+    /// Fails one write or sync on a member's disk, after `spared` others. The replicas that it
+    /// stops come back with the next start of the process, as after a [`Fault::Kill`].
     pub fn fail_disk(&self, member: Member, spared: u64) {
         let operation = self.machine(member).fail_disk(spared);
         self.note(format!("a {operation:?} on the disk of {member} will fail"));

@@ -5,11 +5,12 @@
 
 use super::CreateStreamRequest;
 use crate::state::{
-    AlterStream, Command, Duty, Epoch, GrowStream, KAFKA_GROUPS_STREAM, NodeId, OperationId,
-    PartitionId, Policy, Refusal, Stream, TRANSACTIONS_STREAM, View, name,
+    AlterStream, Command, Duty, GrowStream, KAFKA_GROUPS_STREAM, OperationId, PartitionId, Policy,
+    Refusal, Stream, TRANSACTIONS_STREAM, View, name,
 };
 use crate::status::VoterChange;
-use palisade_engine::{SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
+use palisade_engine::id::NodeId;
+use palisade_engine::{Epoch, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 use serde::{Deserialize, Serialize};
 
 /// The body of `POST /v1/changes`.

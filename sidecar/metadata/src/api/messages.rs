@@ -451,7 +451,7 @@ impl NodeEntry {
 
     fn of(view: &View, node: &Node) -> NodeEntry {
         NodeEntry {
-            id: node.id.0,
+            id: node.id.get(),
             name: node.name.clone(),
             rack: node.rack.clone(),
             incarnation: node.incarnation,

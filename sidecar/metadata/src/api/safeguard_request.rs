@@ -1,9 +1,9 @@
 //! The changes that only Palisade's own tools request. They have no stable API.
 
 use super::CreateQueueRequest;
-use crate::state::{
-    Adoption, Command, CreateStream, Epoch, NodeId, OperationId, PartitionId, QueueConfig,
-};
+use crate::state::{Adoption, Command, CreateStream, OperationId, PartitionId, QueueConfig};
+use palisade_engine::Epoch;
+use palisade_engine::id::NodeId;
 use serde::{Deserialize, Serialize};
 
 /// The JSON of each [`Command`] that the route takes.

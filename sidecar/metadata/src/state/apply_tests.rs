@@ -3,14 +3,16 @@
 
 use std::collections::BTreeMap;
 
+use palisade_engine::Epoch;
+use palisade_engine::id::{NodeId, StorageId};
 use proptest::prelude::*;
 use uuid::Uuid;
 
 use super::{
-    Adopted, AlterStream, Command, CreateStream, Done, Duty, ElectOwner, Epoch, GrowStream, Kept,
-    NodeId, OPERATIONS_MAX, OperationId, Outcome, PartitionId, Policy, Progress, Proposal, Reason,
-    RecordOwner, Refusal, RegisterNode, ReplicaSet, StorageId, StreamKind, StreamSettings,
-    TOMBSTONES_MAX, View, Won, decode, encode,
+    Adopted, AlterStream, Command, CreateStream, Done, Duty, ElectOwner, GrowStream, Kept,
+    OPERATIONS_MAX, OperationId, Outcome, PartitionId, Policy, Progress, Proposal, Reason,
+    RecordOwner, Refusal, RegisterNode, ReplicaSet, StreamKind, StreamSettings, TOMBSTONES_MAX,
+    View, Won, decode, encode,
 };
 
 pub(super) fn register(name: &str, incarnation: u64, storage: u128) -> Command {
@@ -18,7 +20,7 @@ pub(super) fn register(name: &str, incarnation: u64, storage: u128) -> Command {
         name: name.into(),
         rack: "r1".into(),
         incarnation,
-        storage: StorageId(Uuid::from_u128(storage)),
+        storage: StorageId(storage),
         data_address: "127.0.0.1:1".into(),
         admin_address: "127.0.0.1:2".into(),
         known_as: None,
@@ -51,7 +53,7 @@ pub(super) struct Log {
 impl Log {
     pub(super) fn formed() -> Log {
         let mut log = Log::default();
-        let voters = vec![("v1".to_owned(), StorageId(Uuid::from_u128(1)))];
+        let voters = vec![("v1".to_owned(), StorageId(1))];
         log.apply(Command::FormCluster { cluster: Uuid::from_u128(99), voters });
         log
     }
@@ -102,7 +104,7 @@ fn new_incarnation_gets_new_terms_and_same_incarnation_keeps_its_epochs() {
     log.done(register("n1", 10, 1));
     let stream = log.create("s", 2);
     let id = PartitionId { stream, index: 1 };
-    let node = NodeId(1);
+    let node = NodeId::of(1);
     assert_eq!(log.view.partition(id).unwrap().epoch, Epoch::named(1, node));
 
     log.done(Command::NodeGone { node, incarnation: 10 });
@@ -145,7 +147,9 @@ fn deleted_stream_leaves_a_tombstone_and_its_name_is_reused_with_a_new_uuid() {
     assert!(log.view.tombstone(first).is_some());
     assert_eq!(log.view.tombstone(second), None);
     assert_eq!(log.view.partition_count(), 3);
-    assert!(log.view.grants_for(NodeId(1)).iter().all(|grant| grant.partition.stream == second));
+    assert!(
+        log.view.grants_for(NodeId::of(1)).iter().all(|grant| grant.partition.stream == second)
+    );
 }
 
 // A cluster that constantly creates and deletes streams must always be able to delete.
@@ -186,7 +190,7 @@ fn an_election_names_the_epoch_it_saw_and_a_term_has_one_owner_at_ballot_zero() 
     let second = Command::RecordOwner(RecordOwner {
         partition,
         expected_epoch: found,
-        epoch: Epoch::named(2, NodeId(3 - owner.0)),
+        epoch: Epoch::named(2, NodeId::of(3 - owner.get())),
         incarnation: 1,
         evidence: "none".into(),
     });
@@ -255,29 +259,35 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
             index,
         })
     };
-    let epoch = || (1u32..4, 0u32..4).prop_map(|(term, node)| Epoch::named(term, NodeId(node)));
+    let epoch = || {
+        (1u32..4, 0u32..4).prop_map(|(term, node)| {
+            NodeId::new(node).map_or(Epoch::promise_of(term), |owner| Epoch::named(term, owner))
+        })
+    };
     prop_oneof![
         (1u64..5, 0usize..4).prop_map(|(run, n)| register(["a", "b", "c", "d"][n], run, n as u128)),
-        (0u32..5, 1u64..5)
-            .prop_map(|(node, incarnation)| Command::NodeGone { node: NodeId(node), incarnation }),
+        (1u32..6, 1u64..5).prop_map(|(node, incarnation)| Command::NodeGone {
+            node: NodeId::of(node),
+            incarnation
+        }),
         (0usize..3, 0u32..5, 1u8..4, 1u8..4).prop_map(|(n, count, replicas, ack_quorum)| {
             let create = create(["s", "t", "u/"][n], count);
             Command::CreateStream(CreateStream { replicas, ack_quorum, ..create })
         }),
         (partition(), prop::collection::vec(1u32..5, 1..4)).prop_map(|(partition, nodes)| {
-            let replicas = nodes.into_iter().map(NodeId).collect();
+            let replicas = nodes.into_iter().map(NodeId::of).collect();
             Command::ChangeReplicas { partition, expected_epoch: None, replicas }
         }),
         (partition(), epoch())
             .prop_map(|(partition, epoch)| Command::JoinReplicas(vec![(partition, epoch)])),
         (partition(), 1u32..5).prop_map(|(partition, node)| {
-            Command::HandOver { partition, expected_epoch: None, to: NodeId(node) }
+            Command::HandOver { partition, expected_epoch: None, to: NodeId::of(node) }
         }),
         (partition(), epoch(), 1u32..5).prop_map(|(partition, expected_epoch, node)| {
-            Command::AcceptLoss { partition, expected_epoch, replica: NodeId(node) }
+            Command::AcceptLoss { partition, expected_epoch, replica: NodeId::of(node) }
         }),
         (partition(), 1u32..6, 1u32..5).prop_map(|(partition, term, node)| {
-            let epoch = Epoch::named(term, NodeId(node));
+            let epoch = Epoch::named(term, NodeId::of(node));
             let evidence = "told".to_owned();
             Command::RecordOwners(vec![Won {
                 partition,
@@ -290,7 +300,7 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
         (partition(), 1u32..6).prop_map(|id| Command::SettleTerms(vec![id])),
         (1u32..5, 0usize..4).prop_map(|(node, duty)| {
             let duty = [Duty::Serving, Duty::Drained, Duty::Retired, Duty::Emptying][duty];
-            Command::SetDuty { node: NodeId(node), duty, expected_version: None }
+            Command::SetDuty { node: NodeId::of(node), duty, expected_version: None }
         }),
         partition()
             .prop_map(|id| Command::DeleteStream { stream: id.stream, expected_version: None }),
@@ -302,7 +312,7 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
             Command::RecordOwner(RecordOwner {
                 partition,
                 expected_epoch: expected,
-                epoch: Epoch(won.packed() | u64::from(run % 2 == 0) << 24),
+                epoch: Epoch::from_packed(won.packed() | u64::from(run % 2 == 0) << 24),
                 incarnation: run,
                 evidence: "told".into(),
             })
@@ -367,7 +377,7 @@ fn policy_change_starts_new_terms_and_settings_change_keeps_epochs() {
     let mut log = Log::formed();
     log.done(register("n1", 10, 1));
     let stream = log.create("s", 2);
-    let node = NodeId(1);
+    let node = NodeId::of(1);
     let kept = AlterStream { retention_ms: Some(5), ..alter(stream) };
 
     log.done(Command::AlterStream(AlterStream { retention_bytes: Some(7), ..alter(stream) }));
@@ -409,7 +419,7 @@ fn stream_grows_by_appending_partitions_and_never_shrinks() {
         (log.view.partition_count(), log.view.stream(stream).unwrap().partitions.len()),
         (5, 5)
     );
-    let owned = (log.view.owned_count(NodeId(1)), log.view.owned_count(NodeId(2)));
+    let owned = (log.view.owned_count(NodeId::of(1)), log.view.owned_count(NodeId::of(2)));
     assert!(owned == (2, 3) || owned == (3, 2), "{owned:?}");
     let found = log.view.index;
     let stale = log.refused(grow(6, Some(version)));
@@ -448,7 +458,7 @@ fn lost_terms_reported_by_replicas_are_adopted_once() {
     let change = Command::ChangeReplicas {
         partition,
         expected_epoch: None,
-        replicas: vec![NodeId(1), NodeId(2)],
+        replicas: vec![NodeId::of(1), NodeId::of(2)],
     };
     assert_eq!(log.refused(change), Refusal::ChangeUnderWay);
     let mut other = log.view.clone();
@@ -467,8 +477,8 @@ fn lost_terms_reported_by_replicas_are_adopted_once() {
     );
 
     // A second replica was added in a lost term and may hold newer records.
-    let storage = |node: u32| StorageId(Uuid::from_u128(node.into()));
-    let both = ([1, 2].map(|node| (NodeId(node), storage(node))).to_vec(), 1);
+    let storage = |node: u32| StorageId(node.into());
+    let both = ([1, 2].map(|node| (NodeId::of(node), storage(node))).to_vec(), 1);
     let operation = OperationId(Uuid::from_u128(99));
     let command = adopted(&both, &[alone, both.clone()]);
     other.apply(other.index + 1, &[Proposal { operation, command }]);
@@ -501,13 +511,13 @@ fn new_lineage_skips_the_ids_and_terms_that_lost_voters_may_have_assigned() {
     assert_eq!(log.view.recoveries().collect::<Vec<_>>(), [&recovery]);
     assert_eq!(View::decode(&log.view.encode()).unwrap(), log.view);
     log.done(register("n2", 1, 2));
-    assert!(log.view.node_by_name("n2").unwrap().id.0 > 1000);
+    assert!(log.view.node_by_name("n2").unwrap().id.get() > 1000);
     // n3 and n4 registered with the lost voters. n5 claims an id that is already in use again.
     for (name, known_as, expected) in [("n3", 7, Some(7)), ("n4", 8, Some(8)), ("n5", 7, None)] {
         let Command::RegisterNode(register) = register(name, 1, 2) else { panic!() };
-        let known_as = Some(NodeId(known_as));
+        let known_as = Some(NodeId::of(known_as));
         log.done(Command::RegisterNode(RegisterNode { known_as, ..register }));
-        let found = log.view.node_by_name(name).unwrap().id.0;
+        let found = log.view.node_by_name(name).unwrap().id.get();
         assert!(expected.map_or(found > 1000, |expected| found == expected), "{name}: {found}");
     }
     log.view.unclaimed = super::Unclaimed::default();

@@ -1,19 +1,22 @@
 //! The commands of the metadata state machine. A command names the epoch or version that it
 //! expects, and `apply` rejects a mismatch.
 
+use palisade_engine::Epoch;
+use palisade_engine::cluster::LogPoint;
+use palisade_engine::id::{NodeId, StorageId};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::configuration::StreamChange;
 use super::copies::CopiesTold;
 use super::directory_history::{DirectoryHistory, Stamp};
-use super::id::{Epoch, NodeId, OperationId, PartitionId, StorageId};
+use super::id::{OperationId, PartitionId};
 use super::labels::LabelChange;
 use super::node::Duty;
 use super::queues::QueueConfig;
 use super::replication::SetChange;
 use super::safeguards::Adoption;
-use super::stream::{LogPoint, Policy, Reason, ReplicaSet, StreamKind, StreamSettings};
+use super::stream::{Policy, Reason, ReplicaSet, StreamKind, StreamSettings};
 use super::unclaimed::Inventory;
 use crate::security::UserChange;
 use crate::wire::users::UserOffer;

@@ -1,13 +1,14 @@
 //! Tests the changes of a stream together with its labels and its ack quorum.
 
+use palisade_engine::id::NodeId;
 use proptest::prelude::*;
 use uuid::Uuid;
 
 use super::apply_tests::{Log, alter, command, create, register};
 use super::{
     AlterStream, Command, CompactionConfig, CreateStream, DirectoryHistory, KAFKA_GROUPS_STREAM,
-    LABEL_BYTES_MAX, Labelled, NodeId, OperationId, Outcome, Policy, Proposal, Refusal,
-    StreamChange, StreamSettings, View,
+    LABEL_BYTES_MAX, Labelled, OperationId, Outcome, Policy, Proposal, Refusal, StreamChange,
+    StreamSettings, View,
 };
 
 /// Returns a cluster with the stream `s`, which has the label `k=first` and an ack quorum of 3.
@@ -135,7 +136,7 @@ fn stored_retention_of_the_kafka_groups_is_not_granted() {
 
     log.done(Command::CreateStream(CreateStream { settings, ..create(KAFKA_GROUPS_STREAM, 3) }));
 
-    assert_eq!(log.view.grants_for(NodeId(1))[0].settings, StreamSettings::default());
+    assert_eq!(log.view.grants_for(NodeId::of(1))[0].settings, StreamSettings::default());
 }
 
 proptest! {

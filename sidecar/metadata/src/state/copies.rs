@@ -6,9 +6,10 @@
 use std::fmt;
 use std::sync::Arc;
 
+use palisade_engine::id::NodeId;
 use serde::{Deserialize, Serialize};
 
-use super::id::{NodeId, PartitionId};
+use super::id::PartitionId;
 use super::node::{Duty, Node};
 use super::outcome::Done;
 use super::replication::Replication;

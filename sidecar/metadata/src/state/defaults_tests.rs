@@ -1,11 +1,12 @@
 //! Tests how streams without a named count or policy follow the hosts (layout 11).
 
+use palisade_engine::id::NodeId;
 use uuid::Uuid;
 
 use super::apply_tests::{Log, create, register};
 use super::{
-    AUTOMATIC_POLICY_LABEL, AlterStream, Command, CreateStream, DirectoryHistory, Duty, NodeId,
-    Outcome, Policy, REPLICAS_TARGET_LABEL, RESTORING_LABEL, ReplicationChange, StreamChange,
+    AUTOMATIC_POLICY_LABEL, AlterStream, Command, CreateStream, DirectoryHistory, Duty, Outcome,
+    Policy, REPLICAS_TARGET_LABEL, RESTORING_LABEL, ReplicationChange, StreamChange,
     StreamDefaults, TRANSACTIONS_STREAM, View,
 };
 use crate::status::PolicyShape;
@@ -48,7 +49,7 @@ impl Cluster {
     }
 
     fn empty(&mut self, number: u32) {
-        let node = NodeId(number);
+        let node = NodeId::of(number);
         self.0.done(Command::SetDuty { node, duty: Duty::Emptying, expected_version: None });
     }
 
@@ -128,7 +129,7 @@ fn stream_shrinks_for_an_emptied_host_but_not_for_a_dead_one_nor_to_one_copy() {
     cluster.start(2, "b");
     cluster.start(3, "c");
 
-    cluster.0.done(Command::NodeGone { node: NodeId(3), incarnation: 1 });
+    cluster.0.done(Command::NodeGone { node: NodeId::of(3), incarnation: 1 });
     cluster.start(4, "b");
     assert_eq!(cluster.shape("s"), TRIPLE);
 
@@ -146,14 +147,14 @@ fn stream_does_not_shrink_while_a_wiped_member_waits_to_be_admitted() {
     cluster.configure(StreamChange::Create(triple), &labels);
     let key = "admission".to_owned();
     cluster.0.done(Command::SetConfig { key, value: "manual".to_owned(), expected_version: None });
-    cluster.0.done(Command::NodeGone { node: NodeId(3), incarnation: 1 });
+    cluster.0.done(Command::NodeGone { node: NodeId::of(3), incarnation: 1 });
 
     let Command::RegisterNode(wiped) = register("n3", 1, 33) else { unreachable!() };
     let history = DirectoryHistory::new(wiped.storage, 1);
     cluster.apply(Command::StartNode { node: wiped, history, host: Some("c".to_owned()) });
     cluster.start(4, "d");
 
-    assert_eq!(cluster.0.view.node(NodeId(3)).unwrap().duty, Duty::Waiting);
+    assert_eq!(cluster.0.view.node(NodeId::of(3)).unwrap().duty, Duty::Waiting);
     assert_eq!(cluster.shape("t"), TRIPLE);
     assert_eq!(cluster.0.view.lasting_hosts(5), 3, "a node that was never admitted is no host");
 }
@@ -265,7 +266,7 @@ fn partitions_that_have_their_replicas_get_a_term_with_the_new_policy() {
 #[test]
 fn coordinators_follow_the_hosts_and_either_of_a_pair_continues_alone() {
     for mut cluster in [Cluster::new(), Cluster::before_layout()] {
-        let node = NodeId(1);
+        let node = NodeId::of(1);
         cluster.apply(Command::NoteVersion { node, incarnation: 1, version: OLDEST_VERSION });
         cluster.apply(Command::CreateCoordinators);
         cluster.apply(Command::BeginDefaults);

@@ -3,10 +3,11 @@
 //! A directory that is behind its recorded stamp must never count under its old storage id, because
 //! it has lost records and promises that other replicas rely on.
 
+use palisade_engine::id::{NodeId, StorageId};
 use serde::{Deserialize, Serialize};
 
 use super::directory_history::{DirectoryHistory, Stamp};
-use super::id::{NodeId, PartitionId, StorageId};
+use super::id::PartitionId;
 use super::shared_map::SharedMap;
 use super::view::View;
 

@@ -4,9 +4,8 @@
 //! after enough restarts. Each generation is therefore paired with the random id of the process
 //! that wrote it, as a Raft index is paired with a term. This module does no I/O.
 
+use palisade_engine::id::StorageId;
 use serde::{Deserialize, Serialize};
-
-use super::id::StorageId;
 
 /// The maximum number of starts in a history.
 const STARTS_MAX: usize = 64;
@@ -116,12 +115,11 @@ impl DirectoryHistory {
 
 #[cfg(test)]
 mod tests {
-    use uuid::Uuid;
 
     use super::*;
 
     fn admitted_history() -> DirectoryHistory {
-        let mut history = DirectoryHistory::new(StorageId(Uuid::from_u128(1)), 1);
+        let mut history = DirectoryHistory::new(StorageId(1), 1);
         history.admit();
         history
     }

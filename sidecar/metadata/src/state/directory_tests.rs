@@ -1,19 +1,21 @@
 //! Tests which data directories the metadata admits, and how a replaced directory is counted.
 
+use palisade_engine::Epoch;
+use palisade_engine::id::{NodeId, StorageId};
 use uuid::Uuid;
 
 use super::{LabelChange, LabelTarget};
 
 use super::apply_tests::{Log, create, register};
 use super::{
-    Command, CreateStream, DirectoryHistory, Done, Duty, Epoch, Moved, NodeId, OperationId,
-    Outcome, PartitionId, Proposal, Refusal, RegisterNode, ReplicaFault, StorageId, View, Won,
+    Command, CreateStream, DirectoryHistory, Done, Duty, Moved, OperationId, Outcome, PartitionId,
+    Proposal, Refusal, RegisterNode, ReplicaFault, View, Won,
 };
 
-const N1: NodeId = NodeId(1);
+const N1: NodeId = NodeId::of(1);
 
 fn directory(storage: u128) -> DirectoryHistory {
-    DirectoryHistory::new(StorageId(Uuid::from_u128(storage)), storage << 64)
+    DirectoryHistory::new(StorageId(storage), storage << 64)
 }
 
 fn restarted(history: &DirectoryHistory, start: u128) -> DirectoryHistory {
@@ -168,7 +170,7 @@ fn new_directory_joins_as_a_learner_and_the_old_set_is_sealed() {
     log.done(register("n2", 1, 20));
     log.done(register("n3", 1, 30));
     let id = stream(&mut log, 3);
-    let epoch = Epoch::named(1, NodeId(2));
+    let epoch = Epoch::named(1, NodeId::of(2));
     let evidence = "told".to_owned();
     let won = Won { partition: id, epoch, incarnation: 1, start: None, evidence };
     log.done(Command::RecordOwners(vec![won]));

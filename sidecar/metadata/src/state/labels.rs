@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use palisade_engine::id::NodeId;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::id::NodeId;
 use super::refusal::Refusal;
 use super::shared_map::SharedMap;
 

@@ -67,7 +67,7 @@ pub use copies::{CopiesTold, FailedCopies, FailedCopy, Kept, KeptBecause, Replic
 pub use defaults::{AUTOMATIC_POLICY_LABEL, REPLICAS_TARGET_LABEL, StreamDefaults};
 #[doc(hidden)]
 pub use directory_history::{DirectoryHistory, Stamp};
-pub use id::{Epoch, NodeId, OperationId, PartitionId, StorageId};
+pub use id::{OperationId, PartitionId};
 #[doc(hidden)]
 pub use labels::LabelChange;
 pub use labels::{LABEL_BYTES_MAX, LabelTarget, Labelled, RESTORING_LABEL};
@@ -87,8 +87,8 @@ pub use replication::{
 pub use safeguards::Adoption;
 pub use setting::{ADMISSION, CANARY_INTERVAL, MANUAL, SETTINGS, Setting};
 pub use stream::{
-    Deposed, Descriptor, Election, FIRST_EVIDENCE, HISTORY_MAX, LogPoint, Partition, Policy,
-    Reason, ReplicaSet, Stream, StreamKind, StreamSettings,
+    Deposed, Descriptor, Election, FIRST_EVIDENCE, HISTORY_MAX, Partition, Policy, Reason,
+    ReplicaSet, Stream, StreamKind, StreamSettings,
 };
 pub use transactions::{TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM};
 pub use unclaimed::{HeldStream, Inventory, Unclaimed};

@@ -1,8 +1,7 @@
 //! The metadata's record of a node.
 
+use palisade_engine::id::{NodeId, StorageId};
 use serde::{Deserialize, Serialize};
-
-use super::id::{NodeId, StorageId};
 
 /// A node's administrative state, which controls what may be assigned to it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,9 +1,11 @@
 //! The results of `apply`, which are identical on every voter.
 
+use palisade_engine::Epoch;
+use palisade_engine::id::NodeId;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::id::{Epoch, NodeId, OperationId};
+use super::id::OperationId;
 use super::refusal::Refusal;
 use super::work::Work;
 

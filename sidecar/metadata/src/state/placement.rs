@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
-use super::id::NodeId;
+use palisade_engine::id::NodeId;
 
 /// Chooses an owner for each of `partitions`. `nodes` yields each node with the number of
 /// partitions that it already owns. The least loaded node wins, then the lowest id. The result is
@@ -95,7 +95,7 @@ pub(crate) fn place(partitions: u32, replicas: u8, candidates: &[Candidate]) -> 
                 let eligible = &candidates[place];
                 let crowding =
                     eligible.location.crowding(chosen.iter().map(|it| candidates[*it].location))?;
-                let tie = mix64(number << 32 | u64::from(eligible.node.0));
+                let tie = mix64(number << 32 | u64::from(eligible.node.get()));
                 Some((eligible.is_away, crowding, load[place], tie, place))
             });
             let Some((.., best)) = ranked.min() else { break };
@@ -127,10 +127,10 @@ mod tests {
             partitions in 0u32..500,
             nodes in 1u32..40,
         ) {
-            let placed = spread(partitions, (1..=nodes).map(|id| (NodeId(id), 7)));
+            let placed = spread(partitions, (1..=nodes).map(|id| (NodeId::of(id), 7)));
 
             prop_assert_eq!(placed.len(), partitions as usize);
-            let count = |id| placed.iter().filter(|node| node.0 == id).count();
+            let count = |id| placed.iter().filter(|node| node.get() == id).count();
             let most = (1..=nodes).map(count).max().unwrap();
             let least = (1..=nodes).map(count).min().unwrap();
             prop_assert!(most - least <= 1);
@@ -149,12 +149,12 @@ mod tests {
                 .zip(&racks)
                 .map(|(id, rack)| {
                     let location = Location::new("", names[*rack]);
-                Candidate { node: NodeId(id), location, is_away: false, owned: 0, replicas: 0 }
+                Candidate { node: NodeId::of(id), location, is_away: false, owned: 0, replicas: 0 }
                 })
                 .collect();
             // A node without a rack is its own failure domain.
-            let domain = |node: &NodeId| match racks[node.0 as usize - 1] {
-                0 => 10 + node.0 as usize,
+            let domain = |node: &NodeId| match racks[node.get() as usize - 1] {
+                0 => 10 + node.get() as usize,
                 rack => rack,
             };
             let domains: BTreeSet<_> = candidates.iter().map(|it| domain(&it.node)).collect();
@@ -176,7 +176,7 @@ mod tests {
     #[test]
     fn partitions_of_one_node_fail_over_to_all_other_nodes() {
         let eligible = |id| Candidate {
-            node: NodeId(id),
+            node: NodeId::of(id),
             location: Location::default(),
             is_away: false,
             owned: 0,
@@ -187,17 +187,17 @@ mod tests {
         let sets = place(120, 3, &candidates);
 
         let next: BTreeSet<_> =
-            sets.iter().filter(|set| set[0] == NodeId(1)).flat_map(|set| &set[1..]).collect();
+            sets.iter().filter(|set| set[0] == NodeId::of(1)).flat_map(|set| &set[1..]).collect();
         assert_eq!(next.len(), 5, "{next:?}");
-        let has = |id| sets.iter().flatten().filter(|node| node.0 == id).count();
+        let has = |id| sets.iter().flatten().filter(|node| node.get() == id).count();
         assert!((1..=6).all(|id| (50..=70).contains(&has(id))));
     }
 
     #[test]
     fn an_emptier_node_is_filled_first() {
-        let placed = spread(3, [(NodeId(1), 5), (NodeId(2), 2)].into_iter());
+        let placed = spread(3, [(NodeId::of(1), 5), (NodeId::of(2), 2)].into_iter());
 
-        assert_eq!(placed, [NodeId(2); 3]);
+        assert_eq!(placed, [NodeId::of(2); 3]);
     }
 
     #[test]

@@ -1,8 +1,7 @@
 //! The reasons for rejecting a command, in the state machine or before it.
 
+use palisade_engine::Epoch;
 use serde::{Deserialize, Serialize};
-
-use super::id::Epoch;
 
 /// The reason why a command was rejected. A rejected command changes nothing.
 ///

@@ -1,11 +1,14 @@
 //! Tests of replica set changes: which sets a term seals, when a change settles, and what the
 //! history keeps.
 
+use palisade_engine::cluster::LogPoint;
+use palisade_engine::id::NodeId;
+use palisade_engine::{Epoch, Offset};
+
 use super::apply_tests::{Log, create, register};
 use super::{
-    AlterStream, Command, CopiesTold, CreateStream, Done, Duty, ElectOwner, Epoch, HISTORY_MAX,
-    Kept, KeptBecause, LogPoint, Moved, NodeId, Partition, PartitionId, Policy, Progress, Reason,
-    Refusal, Stage, Won,
+    AlterStream, Command, CopiesTold, CreateStream, Done, Duty, ElectOwner, HISTORY_MAX, Kept,
+    KeptBecause, Moved, Partition, PartitionId, Policy, Progress, Reason, Refusal, Stage, Won,
 };
 
 fn with_nodes(nodes: u32) -> Log {
@@ -79,7 +82,7 @@ fn a_new_stream_names_replicas_and_successors_and_elects_its_first_owner() {
     let partition = log.view.partition(PartitionId { stream, index: 0 }).unwrap();
     assert_eq!((partition.owner(), partition.epoch), (None, Epoch::promise_of(1)));
     assert_eq!(partition.descriptor.successors, nodes(partition));
-    assert!((1..=3).all(|node| log.view.replica_count(NodeId(node)) == 1));
+    assert!((1..=3).all(|node| log.view.replica_count(NodeId::of(node)) == 1));
     assert!(log.view.is_replicated());
 }
 
@@ -88,7 +91,7 @@ fn a_new_stream_names_replicas_and_successors_and_elects_its_first_owner() {
 fn a_change_of_replicas_is_sealed_with_the_old_set_until_it_has_settled() {
     let mut log = with_nodes(4);
     let (id, old) = one(&mut log, 3, 2);
-    let outsider = NodeId((1..=4).find(|node| !old.contains(&NodeId(*node))).unwrap());
+    let outsider = NodeId::of((1..=4).find(|node| !old.contains(&NodeId::of(*node))).unwrap());
     let new = vec![old[1], old[2], outsider];
 
     change_now(&mut log, id, &new);
@@ -120,7 +123,7 @@ fn a_change_of_replicas_is_sealed_with_the_old_set_until_it_has_settled() {
 fn a_change_that_cannot_settle_is_withdrawn_and_seals_both_sets() {
     let mut log = with_nodes(4);
     let (id, old) = one(&mut log, 3, 2);
-    let outsider = NodeId((1..=4).find(|node| !old.contains(&NodeId(*node))).unwrap());
+    let outsider = NodeId::of((1..=4).find(|node| !old.contains(&NodeId::of(*node))).unwrap());
     change_now(&mut log, id, &[old[0], old[1], outsider]);
 
     log.done(change(id, &old));
@@ -134,7 +137,7 @@ fn a_change_that_cannot_settle_is_withdrawn_and_seals_both_sets() {
 fn new_set_keeps_enough_old_members_and_names_only_serving_nodes() {
     let mut log = with_nodes(5);
     let (id, old) = one(&mut log, 3, 2);
-    let outsiders: Vec<_> = (1..=5).map(NodeId).filter(|node| !old.contains(node)).collect();
+    let outsiders: Vec<_> = (1..=5).map(NodeId::of).filter(|node| !old.contains(node)).collect();
 
     let expected_epoch = log.view.partition(id).unwrap().epoch;
     let reason = Reason::OwnerGone;
@@ -174,7 +177,7 @@ fn unclean_election_raises_the_loss_generation_and_stays_in_the_history() {
     assert!(partition.history.iter().any(|past| past.reason == Reason::LossAccepted));
     assert!(partition.history.len() <= HISTORY_MAX);
     for node in [set[0], set[1]] {
-        log.done(register(&format!("n{}", node.0), 2, node.0.into()));
+        log.done(register(&format!("n{}", node.get()), 2, node.get().into()));
     }
     // The survivor acknowledges alone until both other replicas have its records.
     log.done(change(id, &[set[2], set[0], set[1]]));
@@ -193,7 +196,7 @@ fn unclean_election_raises_the_loss_generation_and_stays_in_the_history() {
 fn change_with_learners_is_exclusive_and_can_be_cancelled() {
     let mut log = with_nodes(4);
     let (id, old) = one(&mut log, 3, 2);
-    let outsider = NodeId((1..=4).find(|node| !old.contains(&NodeId(*node))).unwrap());
+    let outsider = NodeId::of((1..=4).find(|node| !old.contains(&NodeId::of(*node))).unwrap());
     let new = [old[0], old[1], outsider];
 
     log.done(change(id, &new));
@@ -215,7 +218,7 @@ fn no_command_deposes_an_owner_if_no_successor_can_be_elected() {
     let mut log = with_nodes(4);
     // With an ack quorum of 1, all three replicas must promise the next term.
     let (id, set) = one(&mut log, 3, 1);
-    let outsider = NodeId((1..=4).find(|node| !set.contains(&NodeId(*node))).unwrap());
+    let outsider = NodeId::of((1..=4).find(|node| !set.contains(&NodeId::of(*node))).unwrap());
     log.done(Command::NodeGone { node: set[2], incarnation: 1 });
     let few = Refusal::TooFewNodes { needed: 3, live: 2 };
 
@@ -233,7 +236,7 @@ fn no_command_deposes_an_owner_if_no_successor_can_be_elected() {
     assert_eq!(log.refused(alter), few);
 
     assert_eq!(log.view.partition(id).unwrap().owner(), Some(set[0]));
-    log.done(register(&format!("n{}", set[2].0), 2, set[2].0.into()));
+    log.done(register(&format!("n{}", set[2].get()), 2, set[2].get().into()));
     log.done(to);
 }
 
@@ -255,8 +258,8 @@ fn a_drained_node_gets_nothing_new_and_only_an_empty_one_is_retired() {
     let last = win(&mut log, id, set[0]);
     log.done(Command::SettleTerms(vec![(id, last.term())]));
     log.done(duty(set[1], Duty::Retired));
-    let name = format!("n{}", set[1].0);
-    let back = log.refused(register(&name, 2, set[1].0.into()));
+    let name = format!("n{}", set[1].get());
+    let back = log.refused(register(&name, 2, set[1].get().into()));
     assert_eq!(back, Refusal::NodeRetired { name: name.clone() });
     assert_eq!(log.refused(duty(set[1], Duty::Serving)), Refusal::NodeRetired { name });
 }
@@ -265,7 +268,7 @@ fn a_drained_node_gets_nothing_new_and_only_an_empty_one_is_retired() {
 fn hand_over_target_must_be_a_replica() {
     let mut log = with_nodes(4);
     let (partition, set) = one(&mut log, 3, 2);
-    let outsider = NodeId((1..=4).find(|node| !set.contains(&NodeId(*node))).unwrap());
+    let outsider = NodeId::of((1..=4).find(|node| !set.contains(&NodeId::of(*node))).unwrap());
     let to = |to| Command::HandOver { partition, expected_epoch: None, to };
 
     assert!(matches!(log.refused(to(outsider)), Refusal::NotAReplica { .. }));
@@ -283,7 +286,7 @@ fn hand_over_target_must_be_a_replica() {
 fn background_work_reports_its_progress() {
     let mut log = with_nodes(4);
     let (id, set) = one(&mut log, 3, 2);
-    let outsider = NodeId((1..=4).find(|node| !set.contains(&NodeId(*node))).unwrap());
+    let outsider = NodeId::of((1..=4).find(|node| !set.contains(&NodeId::of(*node))).unwrap());
     let epoch = log.view.partition(id).unwrap().epoch;
     let under_way = |left, all| Some(Progress { stage: Stage::UnderWay, left, all });
     let finished = |all| Some(Progress { stage: Stage::Finished, left: 0, all });
@@ -313,7 +316,7 @@ fn background_work_reports_its_progress() {
 fn preferred_owner_follows_the_last_operator_command() {
     let mut log = with_nodes(4);
     let (partition, set) = one(&mut log, 3, 2);
-    let outsider = NodeId((1..=4).find(|node| !set.contains(&NodeId(*node))).unwrap());
+    let outsider = NodeId::of((1..=4).find(|node| !set.contains(&NodeId::of(*node))).unwrap());
     let preferred = |log: &Log| log.view.partition(partition).unwrap().preferred_owner();
     let to = |to| Command::HandOver { partition, expected_epoch: None, to };
     let expected_epoch = log.view.partition(partition).unwrap().epoch;
@@ -348,7 +351,7 @@ fn preferred_owner_follows_the_last_operator_command() {
 fn history_lists_a_self_elected_owner_that_the_voters_never_saw() {
     let mut log = with_nodes(3);
     let (id, set) = one(&mut log, 3, 2);
-    let unseen = Epoch(Epoch::named(1, set[1]).0 | 1 << 24);
+    let unseen = Epoch::from_packed(Epoch::named(1, set[1]).packed() | 1 << 24);
     let elect = |expected_epoch| {
         Command::ElectOwner(ElectOwner {
             partition: id,
@@ -359,7 +362,7 @@ fn history_lists_a_self_elected_owner_that_the_voters_never_saw() {
 
     for term in [2, 3] {
         log.done(elect(log.view.partition(id).unwrap().epoch));
-        let start = Some(LogPoint { epoch: unseen, end: 9 });
+        let start = Some(LogPoint { epoch: unseen, end: Offset(9) });
         let epoch = Epoch::named(term, set[2]);
         let evidence = "told".to_owned();
         let won = Won { partition: id, epoch, incarnation: 1, start, evidence };
@@ -381,7 +384,7 @@ fn set_grown_from_a_sole_replica_acknowledges_by_majority() {
     let Done::StreamCreated { stream } = log.done(create) else { panic!() };
     let id = PartitionId { stream, index: 0 };
     let set = nodes(log.view.partition(id).unwrap());
-    let others: Vec<_> = (1..=3).map(NodeId).filter(|node| *node != set[0]).collect();
+    let others: Vec<_> = (1..=3).map(NodeId::of).filter(|node| *node != set[0]).collect();
 
     log.done(change(id, &[set[0], others[0], others[1]]));
 

@@ -3,14 +3,15 @@
 //! The layout also changes how `apply` places and moves replicas. Until the leader has adopted it,
 //! the earlier rules hold, so that voters of different releases and replayed entries agree.
 
+use palisade_engine::Epoch;
+use palisade_engine::id::NodeId;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::placement::Location;
 use super::shared_map::SharedMap;
 use super::{
-    Duty, Epoch, KAFKA_GROUPS_STREAM, Node, NodeId, Partition, PartitionId, ReplicaSet, Stream,
-    StreamRole, View,
+    Duty, KAFKA_GROUPS_STREAM, Node, Partition, PartitionId, ReplicaSet, Stream, StreamRole, View,
 };
 
 /// Group positions and coordinators get at least this many replicas if there are enough hosts.

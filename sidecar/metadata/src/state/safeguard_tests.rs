@@ -1,12 +1,13 @@
 //! Tests the commands and the rules of layouts 9 and 10, and that no rule applies before them.
 
+use palisade_engine::id::NodeId;
 use uuid::Uuid;
 
 use super::apply_tests::{Log, alter, create, register};
 use super::{
     Adoption, AlterStream, Command, CompactionConfig, CreateStream, DirectoryHistory, Labelled,
-    NodeId, OperationId, Outcome, PartitionId, PausedRetention, Policy, Proposal, QueueConfig,
-    Recovery, ReplicationChange, SetChange, SetStep, StreamChange, StreamSettings, View,
+    OperationId, Outcome, PartitionId, PausedRetention, Policy, Proposal, QueueConfig, Recovery,
+    ReplicationChange, SetChange, SetStep, StreamChange, StreamSettings, View,
 };
 
 /// A cluster with the nodes `a`, `b` and `c`, in layout 8 or 9.
@@ -162,12 +163,12 @@ fn adopted_stream_has_no_owner_until_its_replicas_have_reported() {
         cluster.apply(Command::Adopt(adoption))
     };
 
-    assert_eq!(adopt(7, "s", vec![(NodeId(1), vec![1])]), "bad_change");
-    assert_eq!(adopt(7, "s", vec![(NodeId(9), vec![0])]), "node_not_found");
+    assert_eq!(adopt(7, "s", vec![(NodeId::of(1), vec![1])]), "bad_change");
+    assert_eq!(adopt(7, "s", vec![(NodeId::of(9), vec![0])]), "node_not_found");
     assert_eq!(adopt(7, "s", Vec::new()), "bad_partition_count");
-    assert_eq!(adopt(7, "s", vec![(NodeId(1), vec![0]), (NodeId(2), vec![1])]), "done");
-    assert_eq!(adopt(7, "t", vec![(NodeId(1), vec![0])]), "bad_change");
-    assert_eq!(adopt(8, "s", vec![(NodeId(1), vec![0])]), "stream_exists");
+    assert_eq!(adopt(7, "s", vec![(NodeId::of(1), vec![0]), (NodeId::of(2), vec![1])]), "done");
+    assert_eq!(adopt(7, "t", vec![(NodeId::of(1), vec![0])]), "bad_change");
+    assert_eq!(adopt(8, "s", vec![(NodeId::of(1), vec![0])]), "stream_exists");
 
     let view = &cluster.0.view;
     assert!(view.partitions().all(|(.., it)| it.owner().is_none() && it.must_ask.is_some()));
@@ -179,7 +180,7 @@ fn adopted_stream_gets_the_default_replicas_and_policy_once_that_layout_is_in_fo
     let mut cluster = Cluster::new(true);
     let adopt = |cluster: &mut Cluster, uuid, is_restoring| {
         let uuid = Uuid::from_u128(uuid);
-        let replicas = vec![(NodeId(1), vec![0])];
+        let replicas = vec![(NodeId::of(1), vec![0])];
         let adoption = Adoption { uuid, name: uuid.to_string(), replicas, is_restoring };
         assert_eq!(cluster.apply(Command::Adopt(adoption)), "done");
         let stream = cluster.0.view.stream(uuid).unwrap();
@@ -215,7 +216,7 @@ fn coordinators_need_the_current_incarnation_of_every_node_to_be_new() {
     assert_eq!((stream.policy, view.streams().count()), (super::Policy::SelfElect, 1));
     let encoded = view.encode();
     assert_eq!((encoded[0], View::decode(&encoded).unwrap()), (10, view.clone()));
-    let ids = nodes.iter().map(|(node, _)| u8::try_from(node.0).unwrap());
+    let ids = nodes.iter().map(|(node, _)| u8::try_from(node.get()).unwrap());
     let table = ids.zip([1, 1, 2]).flat_map(|(node, incarnation)| [node, incarnation, 17]);
     assert!(encoded.ends_with(&Vec::from_iter([3].into_iter().chain(table))));
 }

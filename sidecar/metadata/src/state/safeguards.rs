@@ -2,10 +2,9 @@
 
 #![expect(missing_docs, reason = "internal to the sidecar")]
 
+use palisade_engine::id::NodeId;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
-
-use super::id::NodeId;
 
 /// The partitions of a stream that restored metadata does not know, as the nodes have reported it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

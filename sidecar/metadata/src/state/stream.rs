@@ -1,13 +1,14 @@
 //! Streams, their partitions, and each partition's election history.
 
 use std::collections::VecDeque;
-use std::fmt;
 
+use palisade_engine::Epoch;
+use palisade_engine::cluster::LogPoint;
 pub use palisade_engine::cluster::Policy;
+use palisade_engine::id::{NodeId, StorageId};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::id::{Epoch, NodeId, StorageId};
 use super::partitions::Partitions;
 use super::queues::{KAFKA_GROUPS_STREAM, StreamRole};
 
@@ -81,23 +82,6 @@ impl Stream {
 
 /// The members of a replica set, each with its storage id, and the set's ack quorum.
 pub type ReplicaSet = (Vec<(NodeId, StorageId)>, u8);
-
-/// A position in a partition's log, ordered by epoch and then by offset.
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
-)]
-pub struct LogPoint {
-    /// The epoch of the last entry before the position.
-    pub epoch: Epoch,
-    /// The offset that follows that entry.
-    pub end: u64,
-}
-
-impl fmt::Display for LogPoint {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}@{}", self.end, self.epoch)
-    }
-}
 
 /// The configuration that is fixed when a term is committed (`PROTOCOL.md` 2).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

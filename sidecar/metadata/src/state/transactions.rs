@@ -3,10 +3,11 @@
 //! A node of an earlier release cannot follow a log with transactions. So the stream is created
 //! only if every node is new enough, and the leader opens no session for an older node afterwards.
 
+use palisade_engine::id::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::shared_map::SharedMap;
-use super::{Node, NodeId, Stream, StreamRole, View};
+use super::{Node, Stream, StreamRole, View};
 
 /// The stream whose owners coordinate transactions. It has the role of a stream that stores groups,
 /// so the tools of earlier releases leave it alone.

@@ -4,11 +4,12 @@
 //! partitions, consumer groups and transaction coordinators: no partition is created under a name
 //! while a node has, or may have, unclaimed partitions of that name.
 
+use palisade_engine::id::{NodeId, StorageId};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::shared_map::SharedMap;
-use super::{Duty, GROUPS_SUFFIX, Node, NodeId, Refusal, StorageId, Stream, StreamRole, View};
+use super::{Duty, GROUPS_SUFFIX, Node, Refusal, Stream, StreamRole, View};
 
 /// The most streams in one part of an inventory, so that the part fits a log entry.
 const PART_STREAMS_MAX: usize = 512;

@@ -9,8 +9,8 @@ use crate::state::{
     RegisterNode, StreamRole, TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM,
 };
 
-const A: NodeId = NodeId(1);
-const B: NodeId = NodeId(2);
+const A: NodeId = NodeId::of(1);
+const B: NodeId = NodeId::of(2);
 
 /// Recovered metadata with the nodes `a` and `b`, and the stream `s` of one partition.
 struct Recovered(Log);
@@ -19,7 +19,7 @@ impl Recovered {
     fn new() -> Recovered {
         let mut cluster = Recovered(Log::formed());
         for (node, name) in [(A, "a"), (B, "b")] {
-            cluster.0.done(register(name, 1, node.0.into()));
+            cluster.0.done(register(name, 1, node.get().into()));
             cluster.apply(Command::NoteVersion { node, incarnation: 1, version: 18 });
         }
         cluster.0.create("s", 1);
@@ -186,7 +186,7 @@ fn node_that_joined_after_the_snapshot_is_awaited_but_a_new_one_is_not() {
     assert_eq!(cluster.attempts()[0], "done");
     let Command::RegisterNode(late) = register("late", 1, 4) else { unreachable!() };
 
-    cluster.0.done(Command::RegisterNode(RegisterNode { known_as: Some(NodeId(7)), ..late }));
+    cluster.0.done(Command::RegisterNode(RegisterNode { known_as: Some(NodeId::of(7)), ..late }));
 
     assert_eq!(cluster.attempts()[0], "cannot_know");
 }

@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use palisade_engine::Epoch;
+use palisade_engine::cluster::LogPoint;
+use palisade_engine::id::{NodeId, StorageId};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -12,7 +15,7 @@ use super::apply::Recovery;
 use super::copies::ReplicaFault;
 use super::deleted_users::DeletedUsers;
 use super::directories::Directories;
-use super::id::{Epoch, NodeId, OperationId, PartitionId, StorageId};
+use super::id::{OperationId, PartitionId};
 use super::labels::{Labelled, Labels};
 use super::name::parse_duration;
 use super::node::Node;
@@ -23,7 +26,7 @@ use super::replication::Declarations;
 use super::safeguards::Safeguards;
 use super::setting::{NEVER, OWNERS_RETURN, REPLACE_AFTER, REPLICAS_REPLACE, RETURN_AFTER};
 use super::shared_map::SharedMap;
-use super::stream::{Descriptor, LogPoint, Partition, Policy, ReplicaSet, Stream, StreamSettings};
+use super::stream::{Descriptor, Partition, Policy, ReplicaSet, Stream, StreamSettings};
 use super::transactions::NodeVersions;
 use super::unclaimed::Unclaimed;
 use crate::security::Users;

@@ -1,12 +1,13 @@
 //! Background work that continues after its change has committed, and its progress. There is no
 //! task list: the current leader derives the remaining work from the metadata.
 
+use palisade_engine::id::NodeId;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::command::Command;
 use super::copies::Kept;
-use super::id::{NodeId, PartitionId};
+use super::id::PartitionId;
 use super::node::Duty;
 use super::outcome::Operation;
 use super::view::View;

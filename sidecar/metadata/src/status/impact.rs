@@ -4,9 +4,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use palisade_engine::id::NodeId;
 use serde::{Deserialize, Serialize};
 
-use crate::state::{NodeId, Partition, PartitionId, Policy, Stream, View};
+use crate::state::{Partition, PartitionId, Policy, Stream, View};
 
 /// The number of streams per policy that are listed by name. The rest are only counted.
 const NAMES_MAX: usize = 3;

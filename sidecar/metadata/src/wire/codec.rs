@@ -303,7 +303,6 @@ mod tests {
             let _ = Request::read_body(version, &frame[1..]);
             let _ = Response::read_body(version, &frame[1..]);
             let _ = split::<Request>(frame.into());
-            let _ = crate::wire::records::RecordBatch::from_payload(fields.into(), 3, None);
         }
     }
 }

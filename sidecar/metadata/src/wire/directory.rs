@@ -2,9 +2,10 @@
 
 #![expect(missing_docs, reason = "internal to the sidecar")]
 
+use palisade_engine::id::{NodeId, StorageId};
 use serde::{Deserialize, Serialize};
 
-use crate::state::{DirectoryHistory, Stamp, StorageId};
+use crate::state::{DirectoryHistory, Stamp};
 
 /// The only request on a data port connection on which two nodes compare stamps.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -12,7 +13,7 @@ pub enum PeerRequest {
     Compare {
         cluster: u128,
         /// The requesting node.
-        from: u32,
+        from: NodeId,
         /// The stamps that the requester knows of the node that it intends to reach.
         remembered: Vec<Remembered>,
     },
@@ -23,7 +24,7 @@ pub enum PeerRequest {
 pub enum PeerAnswer {
     Compared {
         /// The responding node.
-        node: u32,
+        node: NodeId,
         history: DirectoryHistory,
         /// The stamps that the responder knows of the requester.
         remembered: Vec<Remembered>,

@@ -2,6 +2,7 @@
 //!
 //! A caller that reached the wrong cluster or port is told what it reached.
 
+use palisade_engine::id::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::port::Port;
@@ -38,7 +39,7 @@ pub struct Hello {
     /// The caller's name.
     pub name: String,
     /// The caller's node id, once it has one.
-    pub node: Option<u32>,
+    pub node: Option<NodeId>,
     /// The node's incarnation, or 0 for a client.
     pub incarnation: u64,
 }
@@ -193,7 +194,13 @@ mod tests {
     use super::*;
 
     fn hello(lane: Lane) -> Hello {
-        Hello { lane, cluster: Some(7), name: "n1".to_owned(), node: Some(1), incarnation: 3 }
+        Hello {
+            lane,
+            cluster: Some(7),
+            name: "n1".to_owned(),
+            node: Some(NodeId::of(1)),
+            incarnation: 3,
+        }
     }
 
     #[test]

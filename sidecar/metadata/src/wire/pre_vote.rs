@@ -1,7 +1,7 @@
 //! The messages with which a successor asks another node whether it also misses an owner
 //! (`PROTOCOL.md` 22). They have a connection to the data port of their own.
 
-use palisade_engine::id::PartitionId;
+use palisade_engine::id::{NodeId, PartitionId};
 use serde::{Deserialize, Serialize};
 
 /// The most partitions in one list.
@@ -12,7 +12,7 @@ pub const PARTITIONS_MAX: usize = 1 << 17;
 #[expect(missing_docs, reason = "internal to the sidecar")]
 pub struct PreVote {
     pub cluster: u128,
-    pub to: u32,
+    pub to: NodeId,
 }
 
 /// Answers a [`PreVote`].

@@ -3,6 +3,7 @@
 //! A [`Probe`] is the first frame of a connection, and gets a [`ProbeAnswer`]. The prober then
 //! sends a frame of [`PADDING_BYTES`], which is sent back. [`ClientPorts`] and [`Reached`] follow.
 
+use palisade_engine::id::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
@@ -15,8 +16,8 @@ pub const PADDING_BYTES: usize = 10_000;
 #[expect(missing_docs, reason = "internal to the sidecar")]
 pub struct Probe {
     pub cluster: u128,
-    pub from: u32,
-    pub to: u32,
+    pub from: NodeId,
+    pub to: NodeId,
 }
 
 /// What the probed node knows.
@@ -41,7 +42,7 @@ pub struct ClientPorts {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Reached {
     /// The neighbours whose last probe has succeeded.
-    pub nodes: BTreeSet<u32>,
+    pub nodes: BTreeSet<NodeId>,
     /// Whether the node reaches each neighbour that another neighbour reaches.
     pub has_all_links: bool,
 }

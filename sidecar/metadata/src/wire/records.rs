@@ -1,149 +1,16 @@
-//! Record batches on the client side: building them for appends, and parsing them from responses.
-//!
-//! They wrap the engine's batches, so the log stores the same bytes.
+//! The batches of a read response, as a client sees them.
 
 use bytes::Bytes;
 use palisade_engine::error::BatchError;
-use palisade_engine::{Compression, Encoding, Record, RecordLayout, WallTime};
-use palisade_engine_format::BATCH_HEADER_BYTES;
+use palisade_engine::{Encoding, Record, RecordBatch, RecordLayout, WallTime};
 
 use super::WireError;
 use super::data::BatchFormat;
 use super::data::BatchHead;
 
-/// The maximum payload of one batch: the engine's batch limit minus space for the header.
-pub const PAYLOAD_BYTES_MAX: usize = palisade_engine::BATCH_BYTES_MAX - 4096;
-/// The maximum number of records in one batch.
-pub const RECORDS_PER_BATCH_MAX: u32 = palisade_engine::RECORDS_PER_BATCH_MAX;
-
-const LENGTH_BYTES: usize = 4;
-
 /// Decoding a response stops at this size. One response can have thousands of small batches that
 /// each decompress to megabytes.
 const DECODED_BYTES_MAX: usize = 16 << 20;
-
-/// Records to append as one batch. Cloning shares the bytes.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RecordBatch(palisade_engine::RecordBatch);
-
-impl From<palisade_engine::RecordBatch> for RecordBatch {
-    fn from(batch: palisade_engine::RecordBatch) -> RecordBatch {
-        RecordBatch(batch)
-    }
-}
-
-impl RecordBatch {
-    /// Starts an empty batch with an initial capacity of `bytes`.
-    #[must_use]
-    pub fn builder(bytes: usize) -> RecordBatchBuilder {
-        RecordBatchBuilder(palisade_engine::RecordBatchBuilder::with_capacity(bytes))
-    }
-
-    /// Wraps an encoded payload after checking its record count and, if given, its checksum.
-    ///
-    /// # Errors
-    ///
-    /// [`WireError`] if the payload is too large, malformed or corrupted.
-    pub fn from_payload(
-        payload: Bytes,
-        records: u32,
-        payload_crc: Option<u32>,
-    ) -> Result<RecordBatch, WireError> {
-        if payload.len() > PAYLOAD_BYTES_MAX {
-            return Err(too_large("a payload", payload.len(), PAYLOAD_BYTES_MAX));
-        }
-        let payload_crc = payload_crc.unwrap_or_else(|| crc32fast::hash(&payload));
-        let batch = palisade_engine::RecordBatch::from_payload(payload, records, payload_crc);
-        batch.map(RecordBatch).map_err(invalid)
-    }
-
-    /// Compresses the batch on the calling thread, unless that would not shrink it.
-    ///
-    /// # Errors
-    ///
-    /// [`BatchError::CompressionUnavailable`]: enable the Cargo feature of that name.
-    pub fn compressed(self, compression: Compression) -> Result<RecordBatch, BatchError> {
-        self.0.compressed(compression).map(RecordBatch)
-    }
-
-    /// Returns the layout and the compression of the payload.
-    #[must_use]
-    #[inline]
-    pub fn encoding(&self) -> Encoding {
-        self.0.encoding()
-    }
-
-    /// Returns the number of records in the batch.
-    #[must_use]
-    #[inline]
-    pub fn records(&self) -> u32 {
-        self.0.records()
-    }
-
-    /// Returns the encoded payload.
-    #[must_use]
-    #[inline]
-    pub fn payload(&self) -> &Bytes {
-        self.0.shared_payload()
-    }
-
-    /// Returns the CRC-32 of the payload.
-    #[must_use]
-    #[inline]
-    pub fn payload_crc(&self) -> u32 {
-        self.0.payload_crc()
-    }
-}
-
-/// Builds a [`RecordBatch`] one record at a time.
-#[derive(Debug)]
-pub struct RecordBatchBuilder(palisade_engine::RecordBatchBuilder);
-
-impl RecordBatchBuilder {
-    /// Adds one record, which may be empty.
-    ///
-    /// # Errors
-    ///
-    /// [`WireError::TooLarge`] if the record does not fit. The batch is unchanged; finish it and
-    /// start another.
-    pub fn push(&mut self, record: &[u8]) -> Result<(), WireError> {
-        let bytes = self.payload_bytes() + LENGTH_BYTES + record.len();
-        if bytes > PAYLOAD_BYTES_MAX {
-            return Err(too_large("a payload", bytes, PAYLOAD_BYTES_MAX));
-        }
-        self.0.push(record).map_err(invalid)
-    }
-
-    /// Adds a record with a key, headers or a timestamp.
-    ///
-    /// # Errors
-    ///
-    /// [`BatchError`] if the record does not fit, or its key or headers are too large. The batch is
-    /// unchanged.
-    pub fn push_record(&mut self, record: &Record<'_>) -> Result<(), BatchError> {
-        self.0.push_record(record)
-    }
-
-    /// Returns the number of records added so far.
-    #[must_use]
-    #[inline]
-    pub fn records(&self) -> u32 {
-        self.0.records()
-    }
-
-    /// Returns the size of the payload so far.
-    #[must_use]
-    #[inline]
-    pub fn payload_bytes(&self) -> usize {
-        self.0.bytes() - BATCH_HEADER_BYTES
-    }
-
-    /// Finishes the batch and computes its checksum on the calling thread.
-    #[must_use]
-    pub fn finish(self) -> RecordBatch {
-        RecordBatch(self.0.finish())
-    }
-}
 
 /// A batch that was read.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -151,7 +18,7 @@ pub struct ReceivedBatch {
     head: BatchHead,
     client_time: WallTime,
     /// The batch without its compression.
-    batch: palisade_engine::RecordBatch,
+    batch: RecordBatch,
 }
 
 impl ReceivedBatch {
@@ -181,12 +48,8 @@ impl ReceivedBatch {
             }
             let encoding = Encoding::from_byte(format.encoding)?;
             let encoded = payload.split_to(bytes);
-            let batch = palisade_engine::RecordBatch::decode_stored(
-                encoding,
-                encoded,
-                head.records,
-                head.payload_crc,
-            );
+            let batch =
+                RecordBatch::decode_stored(encoding, encoded, head.records, head.payload_crc);
             let client_time = WallTime(format.client_time_us);
             let batch = ReceivedBatch { head: *head, client_time, batch: batch.map_err(invalid)? };
             decoded_bytes += batch.batch.payload().len();
@@ -261,7 +124,7 @@ mod tests {
     use super::*;
 
     fn batch_of(records: &[&[u8]]) -> RecordBatch {
-        let mut builder = RecordBatch::builder(64);
+        let mut builder = RecordBatch::builder();
         for record in records {
             builder.push(record).unwrap();
         }
@@ -283,7 +146,7 @@ mod tests {
     fn records_come_back_with_their_offsets() {
         let first = batch_of(&[b"a", b"", b"ccc"]);
         let second = batch_of(&[b"d"]);
-        let payload = Bytes::from([first.payload().clone(), second.payload().clone()].concat());
+        let payload = Bytes::from([first.payload(), second.payload()].concat());
 
         let heads = [head_of(&first, 10), head_of(&second, 13)];
         let batches = ReceivedBatch::cut(&heads, &[], payload).unwrap();
@@ -299,7 +162,7 @@ mod tests {
         let mut bytes = batch.payload().to_vec();
         bytes[5] ^= 1;
 
-        let refused = RecordBatch::from_payload(bytes.into(), 1, Some(batch.payload_crc()));
+        let refused = ReceivedBatch::cut(&[head_of(&batch, 0)], &[], bytes.into());
 
         assert!(matches!(refused, Err(WireError::Checksum { .. })));
     }
@@ -307,20 +170,10 @@ mod tests {
     #[test]
     fn payload_with_the_wrong_record_count_is_refused() {
         let batch = batch_of(&[b"abc", b"d"]);
-        let cut = batch.payload().slice(..batch.payload().len() - 1);
+        let head = BatchHead { records: 3, ..head_of(&batch, 0) };
 
-        assert!(RecordBatch::from_payload(cut, 2, None).is_err());
-        assert!(RecordBatch::from_payload(batch.payload().clone(), 3, None).is_err());
-        assert!(RecordBatch::from_payload(batch.payload().clone(), 2, None).is_ok());
-    }
+        let refused = ReceivedBatch::cut(&[head], &[], batch.shared_payload().clone());
 
-    #[test]
-    fn a_full_batch_takes_no_more_and_is_unchanged() {
-        let mut builder = RecordBatch::builder(0);
-        builder.push(&vec![1; PAYLOAD_BYTES_MAX - LENGTH_BYTES]).unwrap();
-
-        assert!(matches!(builder.push(b""), Err(WireError::TooLarge { .. })));
-
-        assert_eq!(builder.finish().records(), 1);
+        assert!(matches!(refused, Err(WireError::Payload { .. })));
     }
 }

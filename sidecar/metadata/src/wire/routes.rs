@@ -2,6 +2,7 @@
 //!
 //! The public types are sent as they are, so a new field needs a new wire version.
 
+use palisade_engine::id::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
@@ -121,7 +122,7 @@ impl NodeRoute {
     #[doc(hidden)]
     pub fn of(view: &View, node: &Node) -> NodeRoute {
         NodeRoute {
-            id: node.id.0,
+            id: node.id.get(),
             name: node.name.clone(),
             data_address: node.data_address.clone(),
             rack: node.rack.clone(),
@@ -147,9 +148,9 @@ impl PartitionRoute {
     #[doc(hidden)]
     pub fn of(partition: &Partition) -> PartitionRoute {
         PartitionRoute {
-            owner: partition.owner().map(|node| node.0),
+            owner: partition.owner().map(NodeId::get),
             epoch: partition.epoch.packed(),
-            replicas: partition.descriptor.replica_set.iter().map(|(node, _)| node.0).collect(),
+            replicas: partition.descriptor.replica_set.iter().map(|(node, _)| node.get()).collect(),
         }
     }
 }

@@ -6,7 +6,8 @@
 
 pub mod health;
 
-use palisade_engine::id::PartitionId;
+use palisade_engine::cluster::Member;
+use palisade_engine::id::{NodeId, PartitionId, StorageId};
 use serde::{Deserialize, Serialize};
 
 use super::grant_ranges::GrantRanges;
@@ -136,7 +137,7 @@ pub struct CopiesReport {
     /// The owner's packed epoch.
     pub epoch: u64,
     /// The nodes whose replicas have caught up and receive new entries directly.
-    pub following: Vec<u32>,
+    pub following: Vec<NodeId>,
 }
 
 /// A node's highest promise for one partition.
@@ -249,7 +250,7 @@ pub enum FromVoter {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peer {
     /// The node.
-    pub node: u32,
+    pub node: NodeId,
     /// The last known `host:port`.
     pub address: String,
     /// The node's name, for log messages.
@@ -260,7 +261,7 @@ pub struct Peer {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Registered {
     /// The node's id.
-    pub node: u32,
+    pub node: NodeId,
     /// The cluster.
     pub cluster: u128,
     /// The metadata position that includes the registration.
@@ -376,7 +377,7 @@ pub struct GrantFrame {
     /// The sets that must be sealed before this term's own.
     pub seal_sets: Vec<SealSet>,
     /// The order in which replicas elect themselves under the `self-elect` policy.
-    pub successors: Vec<u32>,
+    pub successors: Vec<NodeId>,
     /// The stream's retention and segment size.
     pub retention: Retention,
     /// The point from which the owner starts, if another replica's log may be the longest.
@@ -389,9 +390,17 @@ pub struct GrantFrame {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replica {
     /// The node.
-    pub node: u32,
+    pub node: NodeId,
     /// The storage id that the node must have.
     pub storage_id: u128,
+}
+
+impl Replica {
+    /// Returns the member in the form that the engine takes.
+    #[must_use]
+    pub fn member(&self) -> Member {
+        Member { node: self.node, storage: StorageId(self.storage_id) }
+    }
 }
 
 /// A replica set that could still commit.

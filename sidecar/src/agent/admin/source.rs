@@ -286,7 +286,7 @@ impl NodeAdmin {
             self.node.context.engine().map_or_else(Vec::new, |engine| engine.partitions());
         let owned = partitions.iter().filter(|partition| partition.owned.is_some()).count();
         Some(NodeEntry {
-            id: identity.membership?.node,
+            id: identity.membership?.node.get(),
             name: identity.name,
             rack: self.node.context.config().rack.clone(),
             incarnation: identity.incarnation,

@@ -32,7 +32,7 @@ pub(super) fn status_without_partitions(node: &Components) -> NodeStatus {
     let report = node.context.engine().map(Engine::report);
     NodeStatus {
         name: identity.name,
-        node: membership.map(|membership| membership.node),
+        node: membership.map(|membership| membership.node.get()),
         cluster: membership.map(|membership| format!("{:032x}", membership.cluster)),
         incarnation: identity.incarnation,
         data_address: node.context.addresses().advertised_data_if_open(),

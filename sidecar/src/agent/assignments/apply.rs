@@ -12,9 +12,7 @@ use palisade_engine::cluster::{
     Descriptor, Gate, Grant, GrantError, LogPoint, Member, PromiseError, ReplicaSet, RetentionGate,
 };
 use palisade_engine::error::{ChangeError, CreateError};
-use palisade_engine::id::{
-    Epoch, NodeId, Offset, PartitionId, PartitionName, StorageId, StreamName,
-};
+use palisade_engine::id::{Epoch, Offset, PartitionId, PartitionName, StreamName};
 use palisade_engine::{
     Engine, Partition, PartitionSettings, PartitionSpec, RetentionLimits, Setting, transfer,
 };
@@ -303,8 +301,6 @@ pub(crate) fn settings_of(defaults: PartitionSettings, frame: &GrantFrame) -> Pa
 }
 
 pub(crate) fn descriptor_of(frame: &GrantFrame) -> Result<Descriptor, ApplyError> {
-    let successors: Option<Vec<NodeId>> =
-        frame.successors.iter().map(|node| NodeId::new(*node)).collect();
     Ok(Descriptor {
         term: Epoch::from_packed(frame.epoch).term(),
         set: set_of(&frame.replicas, frame.ack_quorum)?,
@@ -315,19 +311,12 @@ pub(crate) fn descriptor_of(frame: &GrantFrame) -> Result<Descriptor, ApplyError
             .collect::<Result<_, _>>()?,
         policy: frame.policy,
         loss_generation: u64::from(frame.loss_generation),
-        successors: successors.ok_or(ApplyError::Malformed("a successor without an id"))?,
+        successors: frame.successors.clone(),
     })
 }
 
 fn set_of(replicas: &[session::Replica], ack_quorum: u8) -> Result<ReplicaSet, ApplyError> {
-    let members: Option<Vec<Member>> = replicas
-        .iter()
-        .map(|replica| {
-            let storage = StorageId(replica.storage_id);
-            NodeId::new(replica.node).map(|node| Member { node, storage })
-        })
-        .collect();
-    let members = members.ok_or(ApplyError::Malformed("a replica without an id"))?;
+    let members: Vec<Member> = replicas.iter().map(session::Replica::member).collect();
     if members.is_empty() || members.len() > palisade_engine::cluster::REPLICAS_MAX {
         return Err(ApplyError::Malformed("an empty or oversized replica set"));
     }

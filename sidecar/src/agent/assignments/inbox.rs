@@ -226,6 +226,7 @@ impl Announced {
 
 #[cfg(test)]
 mod tests {
+    use palisade_engine::id::NodeId;
     use palisade_sidecar_metadata::state::Policy;
     use palisade_sidecar_metadata::wire::session::{Replica, Retention};
 
@@ -240,7 +241,7 @@ mod tests {
             partition: PartitionId::new(1, index),
             stream_name: "s".to_owned(),
             epoch,
-            replicas: vec![Replica { node: 1, storage_id: 9 }],
+            replicas: vec![Replica { node: NodeId::of(1), storage_id: 9 }],
             ack_quorum: 1,
             policy: Policy::ServeSettled,
             loss_generation: 0,

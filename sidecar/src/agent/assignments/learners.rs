@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use palisade_engine::Engine;
 use palisade_engine::cluster::{CopyStatus, Gate, GrantError, Member};
-use palisade_engine::id::{Epoch, NodeId, Offset, PartitionId, StorageId};
+use palisade_engine::id::{Epoch, Offset, PartitionId};
 use palisade_sidecar_metadata::wire::session::health::{LISTED_LEARNERS_MAX, LearnerProgress};
-use palisade_sidecar_metadata::wire::session::{CopiesReport, FromNode, GrantFrame};
+use palisade_sidecar_metadata::wire::session::{CopiesReport, FromNode, GrantFrame, Replica};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -86,11 +86,7 @@ pub(crate) async fn run(
 /// Returns the joining replicas that are not members yet.
 fn learners(grant: &GrantFrame) -> Vec<Member> {
     let learners = grant.joining.iter().filter(|member| !grant.replicas.contains(member));
-    let member = |replica: &palisade_sidecar_metadata::wire::session::Replica| {
-        let storage = StorageId(replica.storage_id);
-        NodeId::new(replica.node).map(|node| Member { node, storage })
-    };
-    learners.filter_map(member).collect()
+    learners.map(Replica::member).collect()
 }
 
 async fn follow(
@@ -110,7 +106,7 @@ fn report(
 ) -> CopiesReport {
     let following =
         replicas.iter().filter(|it| it.is_following && it.matched.epoch.packed() == epoch);
-    let following = following.map(|replica| replica.member.node.get()).collect();
+    let following = following.map(|replica| replica.member.node).collect();
     CopiesReport { partition, epoch, following }
 }
 
@@ -120,7 +116,7 @@ fn measure(engine: &Engine, grant: &GrantFrame, replicas: &[CopyStatus]) -> Vec<
     let records_below = |end: Offset| end.min(log.durable).0.saturating_sub(log.log_start.0);
     let progress = |learner: &CopyStatus| LearnerProgress {
         partition: id_of(id),
-        node: learner.member.node.get(),
+        node: learner.member.node,
         copied_records: records_below(learner.matched.end),
         total_records: records_below(log.durable),
     };

@@ -146,8 +146,7 @@ pub(crate) async fn describe(
 }
 
 fn frame_of(set: &ReplicaSet) -> SealSet {
-    let member =
-        |member: &Member| Replica { node: member.node.get(), storage_id: member.storage.0 };
+    let member = |member: &Member| Replica { node: member.node, storage_id: member.storage.0 };
     SealSet { replicas: set.members.iter().map(member).collect(), ack_quorum: set.ack_quorum }
 }
 

@@ -77,7 +77,7 @@ async fn forward(queue: &Queue, client: &DataClient, target: &str) -> Result<(),
     let unknown = || ClientError::UnknownStream { stream: target.to_owned() };
     let stream = StreamId(client.stream_id(target).ok_or_else(unknown)?);
     queue.note_letter_stream(stream, end).await.map_err(queue_failed)?;
-    let batch = letters.batch.clone().into();
+    let batch = letters.batch.clone();
     client.append(target, LETTERS_PARTITION, batch, AppendOptions::default()).await?;
     Ok(queue.forwarded(letters).await.map_err(queue_failed)?)
 }

@@ -167,7 +167,7 @@ async fn answer_hello(
 ) -> Result<Client, ConnectionError> {
     let identity = service.context.directory().identity();
     let membership = identity.membership;
-    let (cluster, node) = membership.map_or((0, 0), |known| (known.cluster, known.node));
+    let (cluster, node) = membership.map_or((0, 0), |known| (known.cluster, known.node.get()));
     let (number, checked) = match split::<Request>(hello) {
         Ok((number, Request::Hello(hello), _)) => (number, hello.check(cluster, &[Lane::Data])),
         Ok((number, ..)) => (number, Err(HelloRefusal::Lane { asked: Lane::Control })),

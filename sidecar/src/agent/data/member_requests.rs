@@ -1,5 +1,6 @@
 //! Answers the probes and the pre-votes of other nodes. Each has a connection of its own.
 
+use palisade_engine::id::NodeId;
 use palisade_engine::io::transport::Connection;
 use palisade_sidecar_metadata::wire::frame::MESSAGE_BYTES_MAX;
 use palisade_sidecar_metadata::wire::pre_vote::{Consents, PreVote, PreVoteAccepted, Questions};
@@ -42,7 +43,7 @@ impl MemberRequest {
 async fn answer_probe(
     connection: &impl Connection,
     port: &ShardPort,
-    from: u32,
+    from: NodeId,
 ) -> Result<(), ConnectionError> {
     let health = &port.service.health;
     let answer = ProbeAnswer {

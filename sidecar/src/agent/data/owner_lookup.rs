@@ -125,7 +125,11 @@ impl Voters {
                 if !quorum.is_held() {
                     mark_uncertain(
                         &mut answer,
-                        context.directory().identity().membership.map(|position| position.node),
+                        context
+                            .directory()
+                            .identity()
+                            .membership
+                            .map(|position| position.node.get()),
                     );
                 }
                 let reported = match &answer {
@@ -179,13 +183,13 @@ fn known_owners(
                 && engine.partition(id).is_some_and(|it| it.lacks_quorum()))
     };
     let owners = known.into_iter().filter_map(|(id, epoch)| {
-        let node = epoch.node()?.get();
+        let node = epoch.node()?;
         let address = if node == own {
             (!is_given_up(&id)).then(|| own_address.clone())?
         } else {
             peers.address_of(node)?
         };
-        Some(PartitionOwner { index: id.index.0, epoch: epoch.packed(), node, address })
+        Some(PartitionOwner { index: id.index.0, epoch: epoch.packed(), node: node.get(), address })
     });
     Some(StreamOwners {
         stream,

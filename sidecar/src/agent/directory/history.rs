@@ -9,8 +9,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use palisade_engine::id::{NodeId, StorageId};
 use palisade_sidecar_metadata::host;
-use palisade_sidecar_metadata::state::{DirectoryHistory, Stamp, StorageId};
+use palisade_sidecar_metadata::state::{DirectoryHistory, Stamp};
 use palisade_sidecar_metadata::wire::directory::Remembered;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -32,7 +33,7 @@ pub(crate) struct Stored {
     is_behind: bool,
     /// The storage id before the present one. Other files may still name it after a crash.
     replaced: Option<StorageId>,
-    peers: BTreeMap<u32, Vec<Remembered>>,
+    peers: BTreeMap<NodeId, Vec<Remembered>>,
 }
 
 /// The history of the directory that this process holds. Reading it never waits for the disk.
@@ -109,7 +110,7 @@ impl HistoryFile {
             return Ok(());
         }
         self.write(|stored| {
-            let storage = StorageId(host::random_uuid());
+            let storage = StorageId::from(host::random_uuid());
             stored.replaced = Some(stored.history.storage());
             stored.history = DirectoryHistory::new(storage, host::random_uuid().as_u128());
             stored.is_behind = false;
@@ -138,13 +139,13 @@ impl HistoryFile {
     }
 
     /// Returns the last stamps seen of a peer, one for each of its storage ids.
-    pub(crate) fn remembered(&self, peer: u32) -> Vec<Remembered> {
+    pub(crate) fn remembered(&self, peer: NodeId) -> Vec<Remembered> {
         lock(&self.stored).peers.get(&peer).cloned().unwrap_or_default()
     }
 
     /// Remembers a peer's newest stamp, unless the peer's directory was rolled back. Returns
     /// whether the stamp belongs to a previously unknown start.
-    pub(crate) fn remember(&self, peer: u32, history: &DirectoryHistory) -> bool {
+    pub(crate) fn remember(&self, peer: NodeId, history: &DirectoryHistory) -> bool {
         let mut stored = lock(&self.stored);
         let known = stored.peers.entry(peer).or_default();
         if known.iter().any(|known| known.is_ahead_of(history)) {
@@ -189,28 +190,30 @@ fn load(path: &Path) -> Result<Option<Stored>, IdentityError> {
 
 #[cfg(test)]
 mod tests {
-    use uuid::Uuid;
 
     use super::*;
 
-    const STORAGE: StorageId = StorageId(Uuid::from_u128(1));
+    const STORAGE: StorageId = StorageId(1);
 
     #[test]
     fn restart_keeps_the_stamps_of_the_node_and_of_its_peers() {
         let directory = tempfile::tempdir().unwrap();
         let first = HistoryFile::begin(directory.path(), STORAGE).unwrap();
-        let old_copy = DirectoryHistory::new(StorageId(Uuid::from_u128(2)), 7);
+        let old_copy = DirectoryHistory::new(StorageId(2), 7);
         let mut peer = old_copy.clone();
         peer.advance();
-        assert!(first.remember(2, &peer));
+        assert!(first.remember(NodeId::of(2), &peer));
         first.advance().unwrap();
 
         let second = HistoryFile::begin(directory.path(), STORAGE).unwrap();
 
         assert!(second.history().contains(first.history().stamp()));
         assert!(!second.history().stamp().is_same_start(first.history().stamp()));
-        second.remember(2, &old_copy);
-        assert!(second.remembered(2)[0].is_ahead_of(&old_copy), "a rollback erases nothing");
+        second.remember(NodeId::of(2), &old_copy);
+        assert!(
+            second.remembered(NodeId::of(2))[0].is_ahead_of(&old_copy),
+            "a rollback erases nothing"
+        );
     }
 
     #[test]

@@ -7,7 +7,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use palisade_engine::id::StorageId;
+use palisade_engine::id::{NodeId, StorageId};
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::host::files::FileLock;
 use serde::{Deserialize, Serialize};
@@ -41,7 +41,7 @@ pub(crate) struct Membership {
     /// The cluster id.
     pub cluster: u128,
     /// The node id.
-    pub node: u32,
+    pub node: NodeId,
 }
 
 /// The identity file of a directory that this process has locked.
@@ -219,8 +219,8 @@ impl IdentityFile {
             Some(known) if known == membership => Ok(()),
             Some(known) if known.cluster == membership.cluster => Err(IdentityError::OtherId {
                 path: self.directory.join(FILE_NAME),
-                mine: known.node,
-                given: membership.node,
+                mine: known.node.get(),
+                given: membership.node.get(),
             }),
             Some(known) => Err(IdentityError::OtherCluster {
                 path: self.directory.join(FILE_NAME),
@@ -283,18 +283,21 @@ mod tests {
         let second = IdentityFile::open(directory.path(), "n1");
         assert!(matches!(second, Err(IdentityError::Locked { .. })));
 
-        file.join(Membership { cluster: 7, node: 1 }).unwrap();
-        file.join(Membership { cluster: 7, node: 1 }).unwrap();
-        let other = file.join(Membership { cluster: 8, node: 1 });
+        file.join(Membership { cluster: 7, node: NodeId::of(1) }).unwrap();
+        file.join(Membership { cluster: 7, node: NodeId::of(1) }).unwrap();
+        let other = file.join(Membership { cluster: 8, node: NodeId::of(1) });
         assert!(matches!(other, Err(IdentityError::OtherCluster { mine: 7, reached: 8, .. })));
-        let other = file.join(Membership { cluster: 7, node: 2 });
+        let other = file.join(Membership { cluster: 7, node: NodeId::of(2) });
         assert!(matches!(other, Err(IdentityError::OtherId { mine: 1, given: 2, .. })));
 
         drop(file);
         let renamed = IdentityFile::open(directory.path(), "n2");
         assert!(matches!(renamed, Err(IdentityError::OtherNode { .. })));
         let again = IdentityFile::open(directory.path(), "n1").unwrap();
-        assert_eq!(again.identity().membership, Some(Membership { cluster: 7, node: 1 }));
+        assert_eq!(
+            again.identity().membership,
+            Some(Membership { cluster: 7, node: NodeId::of(1) })
+        );
     }
 
     #[test]

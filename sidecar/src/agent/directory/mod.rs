@@ -9,9 +9,8 @@ pub(crate) mod state_file;
 use std::path::Path;
 use std::sync::Mutex;
 
-use palisade_sidecar_metadata::state::StorageId;
+use palisade_engine::id::StorageId;
 use tokio::sync::Notify;
-use uuid::Uuid;
 
 use self::history::HistoryFile;
 use self::identity::{IdentityError, IdentityFile, Membership, NodeIdentity};
@@ -30,7 +29,7 @@ impl DataDirectory {
     /// Locks the directory for the node `name` and durably records a new start in it. Blocks.
     pub(crate) fn open(path: &Path, name: &str) -> Result<DataDirectory, IdentityError> {
         let identity = IdentityFile::open(path, name)?;
-        let storage = StorageId(Uuid::from_u128(identity.identity().storage_id));
+        let storage = StorageId(identity.identity().storage_id);
         let history = HistoryFile::begin(path, storage)?;
         Ok(DataDirectory {
             identity: Mutex::new(identity),
@@ -70,7 +69,7 @@ impl DataDirectory {
     /// closed.
     pub(crate) fn renew_storage_id(&self) -> Result<(), NodeError> {
         self.history.renew_if_behind()?;
-        lock(&self.identity).set_storage_id(self.history.history().storage().0.as_u128())
+        lock(&self.identity).set_storage_id(self.history.history().storage().0)
     }
 
     /// Reports that a peer's request has proved that this directory was rolled back.
@@ -87,15 +86,18 @@ impl DataDirectory {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use palisade_engine::id::NodeId;
 
     #[test]
     fn only_a_registration_in_the_same_cluster_admits_the_directory() {
         let path = tempfile::tempdir().unwrap();
-        let membership = Membership { cluster: 7, node: 1 };
+        let membership = Membership { cluster: 7, node: NodeId::of(1) };
         DataDirectory::open(path.path(), "n1").unwrap().record_registration(membership, 5).unwrap();
         let directory = DataDirectory::open(path.path(), "n1").unwrap();
 
-        directory.record_registration(Membership { cluster: 8, node: 1 }, 9).unwrap_err();
+        directory
+            .record_registration(Membership { cluster: 8, node: NodeId::of(1) }, 9)
+            .unwrap_err();
         assert!(!directory.history().is_admitted());
         assert_eq!(directory.identity().incarnation, 6);
 

@@ -1,6 +1,7 @@
 //! The ports at which this node's program and its neighbours serve clients, and whether they can
 //! be reached. No I/O.
 
+use palisade_engine::id::NodeId;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
@@ -18,7 +19,7 @@ const FAILURES_MIN: u32 = 2;
 pub(crate) struct ClientPorts {
     /// The address of each port, by name.
     own: Mutex<BTreeMap<String, String>>,
-    neighbours: Mutex<BTreeMap<u32, Neighbour>>,
+    neighbours: Mutex<BTreeMap<NodeId, Neighbour>>,
 }
 
 #[derive(Debug, Default)]
@@ -38,7 +39,7 @@ impl ClientPorts {
     }
 
     /// Returns what this node tells the `neighbour` that probes it.
-    pub(crate) fn announce_to(&self, neighbour: u32) -> Announcement {
+    pub(crate) fn announce_to(&self, neighbour: NodeId) -> Announcement {
         let own = lock(&self.own);
         let addresses = own.iter().take(PORTS_MAX).map(|it| (it.0.clone(), it.1.clone())).collect();
         let neighbours = lock(&self.neighbours);
@@ -49,7 +50,7 @@ impl ClientPorts {
     }
 
     /// Takes a neighbour's announcement, which is empty if its data port has not answered.
-    pub(super) fn learn(&self, neighbour: u32, announced: Announcement) {
+    pub(super) fn learn(&self, neighbour: NodeId, announced: Announcement) {
         let mut neighbours = lock(&self.neighbours);
         let known = neighbours.entry(neighbour).or_default();
         known.failures.retain(|address, _| announced.addresses.values().any(|it| it == address));
@@ -60,14 +61,14 @@ impl ClientPorts {
         lock(&self.neighbours).clear();
     }
 
-    pub(super) fn addresses_of(&self, neighbour: u32) -> Vec<String> {
+    pub(super) fn addresses_of(&self, neighbour: NodeId) -> Vec<String> {
         let neighbours = lock(&self.neighbours);
         let addresses =
             neighbours.get(&neighbour).into_iter().flat_map(|it| it.announced.addresses.values());
         addresses.take(PORTS_MAX).cloned().collect()
     }
 
-    pub(super) fn record(&self, neighbour: u32, address: String, is_reached: bool) {
+    pub(super) fn record(&self, neighbour: NodeId, address: String, is_reached: bool) {
         let mut neighbours = lock(&self.neighbours);
         let failures =
             neighbours.entry(neighbour).or_default().failures.entry(address).or_default();
@@ -107,8 +108,9 @@ mod tests {
         });
         let probe = |from: u32, is_reached| {
             let (prober, probed) = (&nodes[from as usize], &nodes[1 - from as usize]);
-            prober.learn(1 - from, probed.announce_to(from));
-            prober.record(1 - from, prober.addresses_of(1 - from).remove(0), is_reached);
+            let (own, other) = (NodeId::of(1 + from), NodeId::of(2 - from));
+            prober.learn(other, probed.announce_to(own));
+            prober.record(other, prober.addresses_of(other).remove(0), is_reached);
         };
         let blocked_after = |reached: [bool; 2]| {
             for _ in 0..=FAILURES_MIN {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use palisade_engine::Engine;
-use palisade_engine::id::Epoch;
+use palisade_engine::id::{Epoch, NodeId};
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::wire::session::MetadataPoint;
 use palisade_sidecar_metadata::wire::session::health::{LISTED_LAGS_MAX, PartitionLag, PeerLag};
@@ -41,10 +41,10 @@ impl LagSample {
 }
 
 /// Returns every replica that is not known to be in sync, with its node.
-fn list(assignments: &Assignments, engine: &Engine) -> Vec<(u32, PartitionLag)> {
+fn list(assignments: &Assignments, engine: &Engine) -> Vec<(NodeId, PartitionLag)> {
     // The engine measures nothing until it owns a partition, and a replica that the report leaves
     // out would count as in sync. These come first, so that a new owner is in one of the lists.
-    let own = engine.config().coordinator.map(|coordinator| coordinator.node.get());
+    let own = engine.config().coordinator.map(|coordinator| coordinator.node);
     let mut unmeasured = Vec::new();
     for grant in assignments.inbox().held() {
         let id = grant.partition;
@@ -60,18 +60,18 @@ fn list(assignments: &Assignments, engine: &Engine) -> Vec<(u32, PartitionLag)> 
         let is_reached = lag.is_reached;
         let lag_records = lag.records;
         let lag_ms = millis(lag.duration);
-        (lag.node.get(), PartitionLag { partition: id_of(id), is_reached, lag_records, lag_ms })
+        (lag.node, PartitionLag { partition: id_of(id), is_reached, lag_records, lag_ms })
     });
     lags.chain(unmeasured).collect()
 }
 
 /// Sums the lags up by node, and lists the longest ones.
-fn by_peer(mut lags: Vec<(u32, PartitionLag)>) -> Vec<PeerLag> {
+fn by_peer(mut lags: Vec<(NodeId, PartitionLag)>) -> Vec<PeerLag> {
     lags.sort_by_key(|(_, lag)| Reverse(lag.lag_ms));
-    let mut peers: BTreeMap<u32, PeerLag> = BTreeMap::new();
+    let mut peers: BTreeMap<NodeId, PeerLag> = BTreeMap::new();
     // Each node gets its part of the list, so that a dead one does not crowd the others out.
     for (node, _) in &lags {
-        peers.entry(*node).or_insert_with(|| PeerLag { node: *node, ..PeerLag::default() });
+        peers.entry(*node).or_insert_with(|| PeerLag::none(*node));
     }
     let listed_max = (LISTED_LAGS_MAX / peers.len().max(1)).max(1);
     let mut listed_left = LISTED_LAGS_MAX;
@@ -96,12 +96,15 @@ mod tests {
 
     use super::*;
 
-    fn lags(nodes: u32) -> Vec<(u32, PartitionLag)> {
+    fn lags(nodes: u32) -> Vec<(NodeId, PartitionLag)> {
         let lag = |index: u32| {
             let partition = PartitionId { stream: Uuid::from_u128(index.into()), index };
             let lag_records = Some(1 << 40);
             let lag_ms = index.into();
-            (index % nodes, PartitionLag { partition, is_reached: false, lag_records, lag_ms })
+            (
+                NodeId::of(1 + index % nodes),
+                PartitionLag { partition, is_reached: false, lag_records, lag_ms },
+            )
         };
         (0..10_000).map(lag).collect()
     }

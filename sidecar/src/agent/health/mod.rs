@@ -306,7 +306,7 @@ pub(crate) fn describe(context: &NodeContext, health: &Health, peers: &PeerTable
         let lags = engine.lagging_replicas().into_iter().map(|(id, lag)| {
             json!({
                 "partition": names.get(&id).map(ToString::to_string),
-                "node": peers.name_of( lag.node.get()),
+                "node": peers.name_of( lag.node),
                 "is_reached": lag.is_reached,
                 "lag_records": lag.records,
                 "lag_ms": millis(lag.duration),

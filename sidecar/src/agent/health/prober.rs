@@ -2,6 +2,8 @@
 //! and with a large frame. It also connects to their programs' client ports. Each node probes a
 //! fixed number of others, whatever the cluster's size.
 
+use palisade_engine::id::NodeId;
+use std::ops::Bound;
 use std::sync::OnceLock;
 
 use futures_util::future::{join, join_all};
@@ -51,8 +53,9 @@ pub(super) async fn run(context: &NodeContext, health: &Health, peers: &PeerTabl
     }
 }
 
-fn neighbours(peers: &Peers, own: u32) -> Vec<Peer> {
-    let mut ring = peers.range(own + 1..).chain(peers.range(..own)).map(|(_, peer)| peer.clone());
+fn neighbours(peers: &Peers, own: NodeId) -> Vec<Peer> {
+    let after = peers.range((Bound::Excluded(own), Bound::Unbounded));
+    let mut ring = after.chain(peers.range(..own)).map(|(_, peer)| peer.clone());
     let mut neighbours: Vec<_> = ring.by_ref().take(NEIGHBOURS_PER_SIDE).collect();
     neighbours.extend(ring.rev().take(NEIGHBOURS_PER_SIDE));
     neighbours
@@ -141,8 +144,8 @@ mod tests {
     fn neighbours_are_few_and_mutual() {
         for count in 1..20 {
             let peer = |node| (node, Peer { node, address: String::new(), name: String::new() });
-            let peers: Peers = (1..=count).map(peer).collect();
-            for own in 1..=count {
+            let peers: Peers = (1..=count).map(NodeId::of).map(peer).collect();
+            for own in (1..=count).map(NodeId::of) {
                 let probed = neighbours(&peers, own);
 
                 assert_eq!(probed.len(), (peers.len() - 1).min(2 * NEIGHBOURS_PER_SIDE));

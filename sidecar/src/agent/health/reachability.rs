@@ -1,5 +1,6 @@
 //! What the probes have shown about this node's neighbours, and about this node. No I/O.
 
+use palisade_engine::id::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
@@ -13,7 +14,7 @@ const COMPLAINTS_MIN: u32 = 2;
 const LINK_FAILURES_MIN: u32 = 2;
 
 #[derive(Debug, Default)]
-pub(crate) struct Reachability(Mutex<BTreeMap<u32, Neighbour>>);
+pub(crate) struct Reachability(Mutex<BTreeMap<NodeId, Neighbour>>);
 
 #[derive(Debug, Default)]
 struct Neighbour {
@@ -48,7 +49,12 @@ impl Neighbour {
 
 impl Reachability {
     /// Records the end of a probe, and returns whether its result differs from the last one.
-    pub(super) fn record(&self, node: u32, is_reached: bool, answer: Option<ProbeAnswer>) -> bool {
+    pub(super) fn record(
+        &self,
+        node: NodeId,
+        is_reached: bool,
+        answer: Option<ProbeAnswer>,
+    ) -> bool {
         let mut neighbours = lock(&self.0);
         let before = neighbours.remove(&node).unwrap_or_default();
         let complains = answer.is_some_and(|it| it.reaches_you == Some(false));
@@ -73,7 +79,7 @@ impl Reachability {
     }
 
     /// Adds the nodes that a neighbour reaches to the record of its last probe.
-    pub(super) fn learn(&self, node: u32, reached: Reached) {
+    pub(super) fn learn(&self, node: NodeId, reached: Reached) {
         lock(&self.0).entry(node).or_default().reaches = reached;
     }
 
@@ -86,12 +92,12 @@ impl Reachability {
     }
 
     /// Returns the neighbours that have all of their links.
-    pub(super) fn fully_linked(&self) -> BTreeSet<u32> {
+    pub(super) fn fully_linked(&self) -> BTreeSet<NodeId> {
         lock(&self.0).iter().filter(|it| it.1.reaches.has_all_links).map(|it| *it.0).collect()
     }
 
     /// Notes a neighbour's probe, and returns whether this node's own probes of it succeed.
-    pub(crate) fn note_probed_by(&self, node: u32) -> Option<bool> {
+    pub(crate) fn note_probed_by(&self, node: NodeId) -> Option<bool> {
         let mut neighbours = lock(&self.0);
         let neighbour = neighbours.get_mut(&node)?;
         neighbour.has_probed = true;
@@ -99,7 +105,7 @@ impl Reachability {
     }
 
     /// Returns the neighbours that say that they cannot reach this node.
-    pub(super) fn unreached_by(&self) -> BTreeSet<u32> {
+    pub(super) fn unreached_by(&self) -> BTreeSet<NodeId> {
         let neighbours = lock(&self.0);
         neighbours.iter().filter(|it| it.1.complaints >= COMPLAINTS_MIN).map(|it| *it.0).collect()
     }
@@ -109,7 +115,7 @@ impl Reachability {
     }
 
     /// Returns whether the last probe of each neighbour has succeeded.
-    pub(super) fn results(&self) -> BTreeMap<u32, bool> {
+    pub(super) fn results(&self) -> BTreeMap<NodeId, bool> {
         lock(&self.0).iter().map(|(node, it)| (*node, it.is_reached)).collect()
     }
 
@@ -149,10 +155,10 @@ mod tests {
             reachability.is_unreachable()
         };
 
-        assert!(!after(1, None));
-        assert!(!after(2, Some(false)));
-        assert!(after(2, Some(false)));
-        assert!(!after(1, Some(true)));
+        assert!(!after(NodeId::of(1), None));
+        assert!(!after(NodeId::of(2), Some(false)));
+        assert!(after(NodeId::of(2), Some(false)));
+        assert!(!after(NodeId::of(1), Some(true)));
     }
 
     #[test]
@@ -167,19 +173,19 @@ mod tests {
             reachability.is_unreachable()
         };
 
-        assert!(!after_failure(1, true));
-        assert!(!after_failure(2, false));
-        assert!(after_failure(2, true));
+        assert!(!after_failure(NodeId::of(1), true));
+        assert!(!after_failure(NodeId::of(2), false));
+        assert!(after_failure(NodeId::of(2), true));
     }
 
     #[test]
     fn link_is_broken_only_while_another_neighbour_reaches_its_other_end() {
         let reachability = Reachability::default();
         let after = |is_reached: bool, reached_by_other: &[u32]| {
-            reachability.record(1, true, None);
-            let nodes = reached_by_other.iter().copied().collect();
-            reachability.learn(1, Reached { nodes, has_all_links: true });
-            reachability.record(2, is_reached, None);
+            reachability.record(NodeId::of(1), true, None);
+            let nodes = reached_by_other.iter().copied().map(NodeId::of).collect();
+            reachability.learn(NodeId::of(1), Reached { nodes, has_all_links: true });
+            reachability.record(NodeId::of(2), is_reached, None);
             !reachability.reached().has_all_links
         };
 
@@ -196,8 +202,8 @@ mod tests {
             let reachability = Reachability::default();
             let answer = ProbeAnswer { reaches_you: Some(!is_reached), can_write: true };
             for _ in 0..3 {
-                reachability.record(1, is_reached, Some(answer));
-                reachability.note_probed_by(1);
+                reachability.record(NodeId::of(1), is_reached, Some(answer));
+                reachability.note_probed_by(NodeId::of(1));
             }
             reachability.is_unreachable()
         };

@@ -36,7 +36,7 @@ impl PeerAddresses {
     pub(crate) fn of(&self, peers: &Peers) -> BTreeMap<NodeId, SocketAddr> {
         let known = peers.values().filter_map(|peer| {
             let named = || self.by_name.get(&peer.address).copied();
-            Some((NodeId::new(peer.node)?, peer.address.parse().ok().or_else(named)?))
+            Some((peer.node, peer.address.parse().ok().or_else(named)?))
         });
         known.collect()
     }
@@ -108,7 +108,8 @@ mod tests {
         // Without a port it fails before any name server is asked.
         let name = "no port".to_owned();
         let last = SocketAddr::from(([127, 0, 0, 1], 7410));
-        let peers = Peers::from([(2, Peer { node: 2, address: name.clone(), name: "n2".into() })]);
+        let node = NodeId::of(2);
+        let peers = Peers::from([(node, Peer { node, address: name.clone(), name: "n2".into() })]);
         let mut addresses = PeerAddresses::default();
         addresses.by_name.insert(name, last);
 

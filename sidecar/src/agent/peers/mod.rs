@@ -3,13 +3,14 @@
 mod addresses;
 pub(crate) mod refresh;
 
+use palisade_engine::id::NodeId;
 use std::collections::BTreeMap;
 
 use palisade_sidecar_metadata::wire::session::Peer;
 use tokio::sync::watch;
 
 /// Other nodes by their id.
-pub(crate) type Peers = BTreeMap<u32, Peer>;
+pub(crate) type Peers = BTreeMap<NodeId, Peer>;
 
 /// The other nodes as the voters last announced them. Entries are replaced, but never removed.
 #[derive(Debug, Default)]
@@ -29,16 +30,16 @@ impl PeerTable {
         self.0.borrow().values().cloned().collect()
     }
 
-    pub(crate) fn address_of(&self, node: u32) -> Option<String> {
+    pub(crate) fn address_of(&self, node: NodeId) -> Option<String> {
         self.0.borrow().get(&node).map(|peer| peer.address.clone())
     }
 
     /// Returns the name of a node, or its id if the voters have not announced the node yet.
-    pub(crate) fn name_of(&self, node: u32) -> String {
+    pub(crate) fn name_of(&self, node: NodeId) -> String {
         self.known_name(node).unwrap_or_else(|| node.to_string())
     }
 
-    pub(crate) fn known_name(&self, node: u32) -> Option<String> {
+    pub(crate) fn known_name(&self, node: NodeId) -> Option<String> {
         self.0.borrow().get(&node).map(|peer| peer.name.clone())
     }
 }
@@ -52,11 +53,11 @@ mod tests {
         let peer =
             |node, address: &str| Peer { node, address: address.into(), name: format!("n{node}") };
         let table = PeerTable::default();
-        table.update([peer(2, "old:1"), peer(3, "other:1")]);
+        table.update([peer(NodeId::of(2), "old:1"), peer(NodeId::of(3), "other:1")]);
 
-        table.update([peer(2, "new:1")]);
+        table.update([peer(NodeId::of(2), "new:1")]);
 
-        assert_eq!(table.all(), [peer(2, "new:1"), peer(3, "other:1")]);
-        assert_eq!([table.name_of(3), table.name_of(4)], ["n3", "4"]);
+        assert_eq!(table.all(), [peer(NodeId::of(2), "new:1"), peer(NodeId::of(3), "other:1")]);
+        assert_eq!([table.name_of(NodeId::of(3)), table.name_of(NodeId::of(4))], ["n3", "4"]);
     }
 }

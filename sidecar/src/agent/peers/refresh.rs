@@ -92,7 +92,7 @@ fn load(path: &Path) -> Peers {
 }
 
 fn names_of(known: &Peers) -> BTreeMap<NodeId, String> {
-    known.values().filter_map(|peer| Some((NodeId::new(peer.node)?, peer.name.clone()))).collect()
+    known.values().map(|peer| (peer.node, peer.name.clone())).collect()
 }
 
 #[cfg(test)]
@@ -112,7 +112,10 @@ mod tests {
             let name = name.to_owned();
             (node, Peer { node, address, name })
         };
-        let known = Peers::from([peer(2, "10.0.0.2:7410", "east"), peer(3, "n3:7410", "west")]);
+        let known = Peers::from([
+            peer(NodeId::of(2), "10.0.0.2:7410", "east"),
+            peer(NodeId::of(3), "n3:7410", "west"),
+        ]);
         store(&path, &known).await;
         assert_eq!(load(&path), known);
 

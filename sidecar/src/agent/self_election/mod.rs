@@ -93,12 +93,7 @@ async fn watch(election: &SelfElection) {
             let lost_for = now.elapsed_for_waiter(since);
             is_majority_lost(lacks_voters, lost_for, election.session.metadata_age(now), &timings)
         });
-        let me = election
-            .context
-            .directory()
-            .identity()
-            .membership
-            .and_then(|place| NodeId::new(place.node));
+        let me = election.context.directory().identity().membership.map(|place| place.node);
         let context = &election.context;
         asked_at = context.owners().take_asked().then_some(now).or(asked_at);
         let is_asked = asked_at.is_some_and(|at| now.elapsed_for_waiter(at) < timings.lease);

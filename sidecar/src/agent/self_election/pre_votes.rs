@@ -115,12 +115,11 @@ async fn exchange(
     member: NodeId,
     questions: &[Question],
 ) -> Result<Vec<bool>, WireError> {
-    let to = member.get();
-    let known = peers.address_of(to).zip(context.directory().identity().membership);
+    let known = peers.address_of(member).zip(context.directory().identity().membership);
     let (address, own) = known.ok_or(WireError::Closed)?;
     let mut stream = context.connector().connect(&address).await?;
-    stream.check_server(&peers.name_of(to))?;
-    send(&mut stream, &PreVote { cluster: own.cluster, to }).await?;
+    stream.check_server(&peers.name_of(member))?;
+    send(&mut stream, &PreVote { cluster: own.cluster, to: member }).await?;
     let PreVoteAccepted = receive(&mut stream, HELLO_BYTES_MAX).await?;
     send(&mut stream, &Questions(questions.iter().map(|(id, _)| *id).collect())).await?;
     let Consents(consents) = receive(&mut stream, MESSAGE_BYTES_MAX).await?;

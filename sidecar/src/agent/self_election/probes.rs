@@ -92,7 +92,7 @@ impl Probes {
                 ..DataClientConfig::new(Vec::new())
             };
             let client = DataClient::with_credentials(config, context.security().credentials());
-            let address = peers.address_of(owner.get());
+            let address = peers.address_of(owner);
             self.asked.insert(owner);
             self.tasks.spawn(async move { (owner, probe(client, owner, address, replicas).await) });
         }

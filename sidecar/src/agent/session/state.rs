@@ -4,6 +4,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use palisade_engine::id::NodeId;
 use palisade_engine::io::clock::ClockReading;
 use palisade_sidecar_metadata::wire::session::Leader;
 use tokio::sync::watch;
@@ -35,7 +36,7 @@ pub(crate) struct SessionTarget {
     pub(crate) address: String,
     pub(crate) voter: String,
     pub(crate) cluster: u128,
-    pub(crate) node: u32,
+    pub(crate) node: NodeId,
     pub(crate) incarnation: u64,
     pub(crate) lease: Duration,
     pub(crate) renew_every: Duration,
@@ -165,7 +166,7 @@ mod tests {
             address: String::new(),
             voter: format!("v{generation}"),
             cluster: 1,
-            node: 1,
+            node: NodeId::of(1),
             incarnation: 1,
             lease: Duration::ZERO,
             renew_every: Duration::ZERO,

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use palisade_sidecar_metadata::state::{NodeId, Partition, PartitionId};
+use palisade_engine::id::NodeId;
+use palisade_sidecar_metadata::state::{Partition, PartitionId};
 use palisade_sidecar_metadata::wire::session::health::DiskUsage;
 
 /// The nodes' last reports about their disks. Older releases send none.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use palisade_sidecar_metadata::state::NodeId;
+use palisade_engine::id::NodeId;
 
 use super::capacity::Capacity;
 use crate::member::{FaultTimes, Outage};

@@ -3,12 +3,12 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use palisade_engine::cluster;
-use palisade_engine::cluster::seal;
 use palisade_engine::cluster::seal::Answer;
+use palisade_engine::cluster::{LogPoint, seal};
+use palisade_engine::id::{NodeId, StorageId};
+use palisade_engine::{Epoch, cluster};
 use palisade_sidecar_metadata::state::{
-    Duty, Epoch, LogPoint, NodeId, Partition, PartitionId, Reason, ReplicaSet, StorageId, View,
-    Won, name,
+    Duty, Partition, PartitionId, Reason, ReplicaSet, View, Won, name,
 };
 
 use super::clock_reading::Reading;
@@ -96,10 +96,8 @@ impl Election {
             let enough = usize::from(descriptor.ack_quorum);
             return (self.answers.len() >= enough).then(LogPoint::default);
         }
-        // A replica set that cannot be converted to the engine's types is never sealed.
-        let sets: Option<Vec<_>> = descriptor.seal_sets.iter().map(set_of).collect();
-        let start = seal::decide(&sets.unwrap_or_default(), &self.answers)?;
-        Some(LogPoint { epoch: Epoch(start.epoch.packed()), end: start.end.0 })
+        let sets: Vec<_> = descriptor.seal_sets.iter().map(set_of).collect();
+        seal::decide(&sets, &self.answers)
     }
 
     /// Returns the nodes whose promises are missing and that can be asked now. `cut_off` is a
@@ -132,7 +130,7 @@ impl Election {
     }
 
     pub(crate) fn has_promised(&self, node: NodeId) -> bool {
-        self.answers.iter().any(|answer| answer.member.node.get() == node.0)
+        self.answers.iter().any(|answer| answer.member.node == node)
     }
 
     /// Returns whether the last owner can no longer serve under a lease: it never relied on one,
@@ -177,7 +175,7 @@ pub(crate) fn choose(
 ) -> Option<NodeId> {
     let has_start = |node: &NodeId| {
         let mut answers = election.answers.iter();
-        answers.any(|answer| answer.member.node.get() == node.0 && answer.last == point_of(start))
+        answers.any(|answer| answer.member.node == *node && answer.last == start)
     };
     let is_serving =
         |node: &NodeId| view.node(*node).is_some_and(|node| node.duty == Duty::Serving);
@@ -203,7 +201,7 @@ pub(crate) fn won(
     start: LogPoint,
     view: &View,
 ) -> Won {
-    let name_of = |answer: &Answer| view.node_name(NodeId(answer.member.node.get()));
+    let name_of = |answer: &Answer| view.node_name(answer.member.node);
     let said = |answer: &Answer| format!("{} {}", name_of(answer), answer.last);
     let answers: Vec<_> = election.answers.iter().map(said).collect();
     let of = partition.descriptor.replica_set.len();
@@ -221,17 +219,7 @@ pub(crate) fn won(
     }
 }
 
-pub(crate) fn member_of(node: NodeId, storage: StorageId) -> Option<cluster::Member> {
-    let storage = palisade_engine::id::StorageId(storage.0.as_u128());
-    palisade_engine::id::NodeId::new(node.0).map(|node| cluster::Member { node, storage })
-}
-
-pub(crate) fn set_of((set, ack_quorum): &ReplicaSet) -> Option<cluster::ReplicaSet> {
-    let members: Option<_> = set.iter().map(|(node, storage)| member_of(*node, *storage)).collect();
-    members.map(|members| cluster::ReplicaSet { members, ack_quorum: *ack_quorum })
-}
-
-pub(crate) fn point_of(point: LogPoint) -> palisade_engine::cluster::LogPoint {
-    let epoch = palisade_engine::id::Epoch::from_packed(point.epoch.packed());
-    palisade_engine::cluster::LogPoint::new(epoch, palisade_engine::id::Offset(point.end))
+fn set_of((set, ack_quorum): &ReplicaSet) -> cluster::ReplicaSet {
+    let members = set.iter().map(|&(node, storage)| cluster::Member { node, storage });
+    cluster::ReplicaSet { members: members.collect(), ack_quorum: *ack_quorum }
 }

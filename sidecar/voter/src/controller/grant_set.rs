@@ -133,6 +133,7 @@ fn numbered(at: MetadataPoint, parts: Vec<GrantChange>) -> Vec<Push> {
 
 #[cfg(test)]
 mod tests {
+    use palisade_engine::id::NodeId;
     use palisade_sidecar_metadata::state::Policy;
     use palisade_sidecar_metadata::wire::session::{Replica, Retention};
 
@@ -147,7 +148,7 @@ mod tests {
             partition: PartitionId::new(1, index),
             stream_name: "s".to_owned(),
             epoch,
-            replicas: vec![Replica { node: 1, storage_id: 9 }],
+            replicas: vec![Replica { node: NodeId::of(1), storage_id: 9 }],
             ack_quorum: 1,
             policy: Policy::ServeSettled,
             loss_generation: 0,

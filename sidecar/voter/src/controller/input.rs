@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use palisade_sidecar_metadata::state::{NodeId, Partition, PartitionId, View};
+use palisade_engine::id::NodeId;
+use palisade_sidecar_metadata::state::{Partition, PartitionId, View};
 
 use super::Conditions;
 use super::clock_reading::Reading;
@@ -85,7 +86,7 @@ impl ElectorInput<'_> {
         id: PartitionId,
     ) -> bool {
         let links = &self.conditions.broken_links;
-        links.range((node, NodeId(0))..=(node, NodeId(u32::MAX))).any(|&(_, other)| {
+        links.range((node, NodeId::of(1))..=(node, NodeId::of(NodeId::MAX))).any(|&(_, other)| {
             links.contains(&(other, node))
                 && self.is_live(sessions, other)
                 && !self.is_impaired(other)

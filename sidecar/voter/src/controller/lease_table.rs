@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use palisade_sidecar_metadata::state::NodeId;
+use palisade_engine::id::NodeId;
 
 use super::clock_reading::Reading;
 
@@ -40,7 +40,7 @@ impl LeaseRules {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Run {
     /// The node's id.
-    pub node: u32,
+    pub node: NodeId,
     /// The incarnation's number.
     pub incarnation: u64,
 }
@@ -85,7 +85,7 @@ pub(crate) enum Presence {
 pub struct LeaseTable {
     rules: LeaseRules,
     leading_term: Option<u64>,
-    nodes: BTreeMap<u32, NodeLease>,
+    nodes: BTreeMap<NodeId, NodeLease>,
     mass_expiry_since: Option<Reading>,
     last_tick: Option<Reading>,
 }
@@ -278,7 +278,7 @@ impl LeaseTable {
     pub fn silent(&self, now: Reading) -> BTreeSet<NodeId> {
         let is_silent = |lease: &NodeLease| now.since(lease.heard) > self.rules.node_silent;
         let silent = self.nodes.iter().filter(|(_, lease)| is_silent(lease));
-        let silent: BTreeSet<_> = silent.map(|(node, _)| NodeId(*node)).collect();
+        let silent: BTreeSet<_> = silent.map(|(node, _)| *node).collect();
         let is_mass = silent.len() > 1 && silent.len() * 5 > self.nodes.len();
         if is_mass { BTreeSet::new() } else { silent }
     }
@@ -286,16 +286,16 @@ impl LeaseTable {
     /// Returns whether a node is renewing its lease, regardless of how many others are not.
     #[must_use]
     pub fn is_renewing(&self, node: NodeId, now: Reading) -> bool {
-        let lease = self.nodes.get(&node.0);
+        let lease = self.nodes.get(&node);
         lease.is_some_and(|lease| now.since(lease.heard) <= self.rules.node_silent)
     }
 
     pub(crate) fn renewing(&self, now: Reading) -> BTreeSet<NodeId> {
-        self.nodes.keys().copied().map(NodeId).filter(|node| self.is_renewing(*node, now)).collect()
+        self.nodes.keys().copied().filter(|node| self.is_renewing(*node, now)).collect()
     }
 
     pub(crate) fn presence(&self, node: NodeId, now: Reading) -> Presence {
-        match self.nodes.get(&node.0).filter(|_| self.is_renewing(node, now)) {
+        match self.nodes.get(&node).filter(|_| self.is_renewing(node, now)) {
             Some(lease) if lease.is_connected => Presence::Connected,
             Some(lease) if !lease.is_registered => Presence::Expected,
             _ => Presence::Absent,

@@ -13,7 +13,7 @@ fn at(milliseconds: u64) -> Reading {
 }
 
 fn run(node: u32) -> Run {
-    Run { node, incarnation: 1 }
+    Run { node: NodeId::of(node), incarnation: 1 }
 }
 
 /// Builds the table of a leader since `start`, with `nodes` registered nodes.
@@ -39,7 +39,7 @@ fn tick_through(
             table.renew(run(*node), at(now)).unwrap();
         }
         let decision = table.tick(at(now), at(now));
-        gone.extend(decision.gone.iter().map(|run| (now, run.node)));
+        gone.extend(decision.gone.iter().map(|run| (now, run.node.get())));
     }
     gone
 }
@@ -147,7 +147,7 @@ fn condemned_incarnation_is_never_renewed() {
     assert_eq!(table.renew(run(1), at(4501)), Err(NotRenewed::Condemned));
     assert_eq!(table.condemned(), [run(1)]);
 
-    let next = Run { node: 1, incarnation: 2 };
+    let next = Run { node: NodeId::of(1), incarnation: 2 };
     table.register(next, at(4600));
     assert_eq!(table.renew(next, at(4601)), Ok(()));
     assert_eq!(table.renew(run(1), at(4602)), Err(NotRenewed::NotRegistered));

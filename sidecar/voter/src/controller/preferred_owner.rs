@@ -4,8 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use palisade_engine::id::NodeId;
 use palisade_sidecar_metadata::host::HashMap;
-use palisade_sidecar_metadata::state::{Duty, ElectOwner, NodeId, PartitionId, Reason};
+use palisade_sidecar_metadata::state::{Duty, ElectOwner, PartitionId, Reason};
 
 use super::clock_reading::Reading;
 use super::input::{ElectorInput, NodeSession};

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use palisade_sidecar_metadata::state::{CopiesTold, NodeId, PartitionId, ReplicaFault, View};
+use palisade_engine::id::NodeId;
+use palisade_sidecar_metadata::state::{CopiesTold, PartitionId, ReplicaFault, View};
 
 use super::lease_table::Run;
 
@@ -27,7 +28,7 @@ impl ReplicaHealth {
     /// Records the complete list of failed replicas of one node incarnation.
     pub(crate) fn record(&mut self, run: Run, failed: BTreeMap<PartitionId, ReplicaFault>) {
         let report = NodeReport { incarnation: run.incarnation, failed, is_pending: true };
-        self.reports.insert(NodeId(run.node), report);
+        self.reports.insert(run.node, report);
     }
 
     /// Returns the changes to propose now. A change that is not committed is returned again.
@@ -84,9 +85,10 @@ fn change_of(
 
 #[cfg(test)]
 mod tests {
+    use palisade_engine::id::StorageId;
     use palisade_sidecar_metadata::state::{
         Command, CreateStream, Done, OperationId, Outcome, Policy, Proposal, RegisterNode,
-        StorageId, StreamKind, StreamSettings,
+        StreamKind, StreamSettings,
     };
     use uuid::Uuid;
 
@@ -105,7 +107,7 @@ mod tests {
             name: "n1".into(),
             rack: String::new(),
             incarnation,
-            storage: StorageId(Uuid::from_u128(1)),
+            storage: StorageId(1),
             data_address: "127.0.0.1:1".into(),
             admin_address: "127.0.0.1:2".into(),
             known_as: None,
@@ -129,8 +131,8 @@ mod tests {
         let Done::StreamCreated { stream } = apply(&mut view, create) else { panic!() };
         let [faulty, well] = [0, 1].map(|index| PartitionId { stream, index });
         let deleted = PartitionId { stream: Uuid::from_u128(3), index: 0 };
-        let node = NodeId(1);
-        let run = Run { node: 1, incarnation: 1 };
+        let node = NodeId::of(1);
+        let run = Run { node: NodeId::of(1), incarnation: 1 };
         assert!(!view.serves(node, well), "its replicas are not open yet");
         let mut health = ReplicaHealth::default();
 

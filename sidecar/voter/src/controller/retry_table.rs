@@ -4,8 +4,8 @@
 //! request, the node would soon spend all its time on duplicates, so each wait is twice the
 //! previous one.
 
+use palisade_engine::id::NodeId;
 use palisade_sidecar_metadata::host::HashMap;
-use palisade_sidecar_metadata::state::NodeId;
 
 use super::clock_reading::Reading;
 use super::input::ElectorInput;

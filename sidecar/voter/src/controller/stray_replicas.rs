@@ -6,7 +6,8 @@
 //! notification would miss a node that is down, and the node's own descriptor may be stale and does
 //! not show whether the set has settled.
 
-use palisade_sidecar_metadata::state::{NodeId, Partition, Reason};
+use palisade_engine::id::NodeId;
+use palisade_sidecar_metadata::state::{Partition, Reason};
 
 /// Returns whether the replica on `node` may be deleted: no set that contains it can still commit,
 /// no learner is joining, and every member is online. Until then it may hold records that a member
@@ -34,16 +35,16 @@ pub(crate) fn is_stray(
 mod tests {
     use std::collections::VecDeque;
 
-    use palisade_sidecar_metadata::state::{Descriptor, Election, Epoch, Policy, StorageId};
-    use uuid::Uuid;
+    use palisade_engine::Epoch;
+    use palisade_engine::id::StorageId;
+    use palisade_sidecar_metadata::state::{Descriptor, Election, Policy};
 
     use super::*;
 
     /// Builds a partition whose replica has moved from node 1 to node 4, in a settled term.
     fn moved() -> Partition {
-        let set = |nodes: [u32; 3]| {
-            nodes.map(|node| (NodeId(node), StorageId(Uuid::from_u128(node.into())))).to_vec()
-        };
+        let set =
+            |nodes: [u32; 3]| nodes.map(|node| (NodeId::of(node), StorageId(node.into()))).to_vec();
         let descriptor = Descriptor {
             term: 2,
             replica_set: set([2, 3, 4]),
@@ -55,7 +56,7 @@ mod tests {
         };
         Partition {
             descriptor,
-            epoch: Epoch::named(2, NodeId(2)),
+            epoch: Epoch::named(2, NodeId::of(2)),
             incarnation: 1,
             version: 1,
             history: VecDeque::new(),
@@ -72,15 +73,15 @@ mod tests {
     #[test]
     fn replica_is_stray_once_the_new_set_is_settled_and_online() {
         let all = |_| true;
-        assert!(is_stray(&moved(), NodeId(1), all));
-        assert!(!is_stray(&moved(), NodeId(3), all), "it is a member");
+        assert!(is_stray(&moved(), NodeId::of(1), all));
+        assert!(!is_stray(&moved(), NodeId::of(3), all), "it is a member");
 
-        assert!(!is_stray(&moved(), NodeId(1), |node| node != NodeId(4)));
+        assert!(!is_stray(&moved(), NodeId::of(1), |node| node != NodeId::of(4)));
         let mut later = Partition { is_settled: false, ..moved() };
-        assert!(!is_stray(&later, NodeId(1), all));
+        assert!(!is_stray(&later, NodeId::of(1), all));
         // A term with the same replica set as the previous one is never marked as settled.
         later.descriptor.seal_sets = vec![(later.descriptor.replica_set.clone(), 2)];
-        assert!(is_stray(&later, NodeId(1), all));
+        assert!(is_stray(&later, NodeId::of(1), all));
         let epoch = later.epoch;
         let evidence = String::new();
         later.history.push_back(Election {
@@ -89,10 +90,10 @@ mod tests {
             evidence,
             index: 9,
         });
-        assert!(!is_stray(&later, NodeId(1), all), "it may hold the lost records");
+        assert!(!is_stray(&later, NodeId::of(1), all), "it may hold the lost records");
         let electing = Partition { epoch: Epoch::promise_of(2), ..moved() };
-        assert!(!is_stray(&electing, NodeId(1), all));
-        let joining = Some((vec![(NodeId(1), StorageId(Uuid::nil()))], 1));
-        assert!(!is_stray(&Partition { joining, ..moved() }, NodeId(1), all));
+        assert!(!is_stray(&electing, NodeId::of(1), all));
+        let joining = Some((vec![(NodeId::of(1), StorageId(0))], 1));
+        assert!(!is_stray(&Partition { joining, ..moved() }, NodeId::of(1), all));
     }
 }

@@ -7,9 +7,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use palisade_sidecar_metadata::state::{
-    Adopted, NodeId, Partition, PartitionId, ReplicaSet, StorageId,
-};
+use palisade_engine::id::{NodeId, StorageId};
+use palisade_sidecar_metadata::state::{Adopted, Partition, PartitionId, ReplicaSet};
 
 use super::clock_reading::Reading;
 use super::retry_table::RetryTable;

@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use palisade_engine::id::NodeId;
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::net::ports::Ports;
 use palisade_sidecar_metadata::security::Security;
-use palisade_sidecar_metadata::state::{NodeId, Refusal};
+use palisade_sidecar_metadata::state::Refusal;
 use palisade_sidecar_metadata::status::Finding;
 use palisade_sidecar_metadata::status::{Answer, VoterHint};
 use palisade_sidecar_metadata::timings::Timings;

@@ -6,8 +6,8 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use palisade_engine::id::StorageId;
 use palisade_sidecar_metadata::host::task::spawn_blocking;
-use palisade_sidecar_metadata::state::StorageId;
 use uuid::Uuid;
 
 use crate::raft::{Halt, HelloRefusal, VoterDirectory};

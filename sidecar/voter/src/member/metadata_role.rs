@@ -7,10 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use palisade_engine::id::NodeId;
 use palisade_sidecar_metadata::host::net::Listener;
 use palisade_sidecar_metadata::net::ports::Ports;
 use palisade_sidecar_metadata::security::Security;
-use palisade_sidecar_metadata::state::{Command, NodeId, OperationId, Outcome, Proposal, View};
+use palisade_sidecar_metadata::state::{Command, OperationId, Outcome, Proposal, View};
 use palisade_sidecar_metadata::status::{
     Answer, Confirmed, DataLoad, NotLeading, QuorumStatus, VoterHint, VoterRequest,
 };

@@ -5,9 +5,10 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use palisade_engine::id::NodeId;
 use palisade_sidecar_metadata::state::{
-    Command, Descriptor, Duty, GROUPS_SUFFIX, NodeId, OperationId, Partition, Policy, Proposal,
-    Stream, StreamRole, View,
+    Command, Descriptor, Duty, GROUPS_SUFFIX, OperationId, Partition, Policy, Proposal, Stream,
+    StreamRole, View,
 };
 use uuid::Uuid;
 
@@ -155,7 +156,7 @@ mod tests {
     use super::*;
 
     fn nodes(ids: &[u32]) -> BTreeSet<NodeId> {
-        ids.iter().copied().map(NodeId).collect()
+        ids.iter().copied().map(NodeId::of).collect()
     }
 
     #[test]

@@ -64,8 +64,8 @@ fn change(old: Option<&Stream>, new: Option<&Stream>) -> u64 {
 }
 
 fn hash_node(node: &Node) -> u64 {
-    let words = [node.id.0.into(), node.incarnation, node.gone.into(), node.duty as u64];
-    Hash::of_uuid(node.storage.0).text(&node.name).words(words).0
+    let words = [node.id.get().into(), node.incarnation, node.gone.into(), node.duty as u64];
+    Hash::of_uuid(node.storage.into()).text(&node.name).words(words).0
 }
 
 fn hash_stream(stream: &Stream) -> u64 {
@@ -84,7 +84,7 @@ fn hash_partition(stream: Uuid, index: usize, partition: &Partition) -> u64 {
         .words([index as u64, partition.epoch.packed(), partition.incarnation])
         .words([descriptor.ack_quorum.into(), descriptor.loss_generation.into()])
         .words([partition.is_settled.into()])
-        .words(descriptor.replica_set.iter().map(|(node, _)| node.0.into()))
+        .words(descriptor.replica_set.iter().map(|(node, _)| node.get().into()))
         .0
 }
 
@@ -117,9 +117,11 @@ impl Hash {
 mod tests {
     use std::collections::BTreeSet;
 
+    use palisade_engine::id::NodeId;
+    use palisade_engine::id::StorageId;
     use palisade_sidecar_metadata::state::{
-        Command, CreateStream, GrowStream, NodeId, OperationId, Outcome, Policy, Proposal,
-        RegisterNode, StorageId, StreamKind, StreamSettings,
+        Command, CreateStream, GrowStream, OperationId, Outcome, Policy, Proposal, RegisterNode,
+        StreamKind, StreamSettings,
     };
 
     use super::*;
@@ -148,7 +150,7 @@ mod tests {
             name: "n1".into(),
             rack: String::new(),
             incarnation,
-            storage: StorageId(Uuid::from_u128(2)),
+            storage: StorageId(2),
             data_address: "a:1".into(),
             admin_address: "a:2".into(),
             known_as: None,
@@ -177,7 +179,7 @@ mod tests {
                 value: value.into(),
                 expected_version: None,
             },
-            &|_| Command::NodeGone { node: NodeId(1), incarnation: 2 },
+            &|_| Command::NodeGone { node: NodeId::of(1), incarnation: 2 },
         ];
         let mut view = Arc::default();
         let after = |step: &dyn Fn(&View) -> Command| {

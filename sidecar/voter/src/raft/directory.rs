@@ -12,9 +12,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use palisade_engine::id::StorageId;
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::host::files::{File, FileLock, Mode};
-use palisade_sidecar_metadata::state::StorageId;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -79,7 +79,7 @@ struct IdentityWithoutId {
 impl Identity {
     /// Returns a throwaway identity for probing the voters of a cluster.
     pub(crate) fn asking(name: &str, cluster: Option<Uuid>) -> Identity {
-        let storage = StorageId(host::random_uuid());
+        let storage = StorageId::from(host::random_uuid());
         let id = id_of_storage(storage);
         Identity { name: name.to_owned(), storage, cluster, id, superseded: None }
     }
@@ -170,7 +170,7 @@ impl VoterDirectory {
                     let what = "it is missing although there is a log".to_owned();
                     return Err(DirectoryError::Damaged { path: file, what });
                 }
-                let storage = StorageId(host::random_uuid());
+                let storage = StorageId::from(host::random_uuid());
                 let id = Identity::fresh_id(storage, founder);
                 let name = name.to_owned();
                 let identity = Identity { name, storage, cluster: None, id, superseded: None };
@@ -352,7 +352,7 @@ mod tests {
 
     #[test]
     fn identities_of_version_1_are_read() {
-        let storage = StorageId(Uuid::from_u128(3));
+        let storage = StorageId(3);
         let old = IdentityWithoutId { name: "v1".into(), storage, cluster: None };
         let payload = postcard::to_stdvec(&old).unwrap();
         let mut bytes = [&MAGIC[..], &1u32.to_le_bytes()].concat();

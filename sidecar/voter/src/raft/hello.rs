@@ -109,12 +109,12 @@ fn introduction_in(bytes: &[u8]) -> postcard::Result<Result<Introduction, HelloR
 
 #[cfg(test)]
 mod tests {
-    use palisade_sidecar_metadata::state::StorageId;
+    use palisade_engine::id::StorageId;
 
     use super::*;
 
     fn hello() -> Hello {
-        let storage = StorageId(Uuid::from_u128(9));
+        let storage = StorageId(9);
         let greeting = Greeting { id: 1, storage, cluster: None, lineage: 1, membership: 0 };
         Hello { version: PROTOCOL_VERSION, from: "v1".into(), to: "v2".into(), greeting }
     }

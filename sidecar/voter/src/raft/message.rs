@@ -7,10 +7,11 @@ use openraft::raft::{
     VoteRequest, VoteResponse,
 };
 use openraft::{LogId, Vote};
+use palisade_engine::id::StorageId;
+use palisade_sidecar_metadata::state::Proposal;
 use palisade_sidecar_metadata::state::upgrade::{
     Configuration, Creation, Forwarded, SafeguardCommand, UserCommand,
 };
-use palisade_sidecar_metadata::state::{Proposal, StorageId};
 use palisade_sidecar_metadata::status::{Answer, LeaderLoad, VoterRequest};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;

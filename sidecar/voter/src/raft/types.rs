@@ -2,7 +2,8 @@
 
 use std::io::Cursor;
 
-use palisade_sidecar_metadata::state::{Outcome, Proposal, StorageId};
+use palisade_engine::id::StorageId;
+use palisade_sidecar_metadata::state::{Outcome, Proposal};
 use serde::{Deserialize, Serialize};
 
 /// A member's id in the Raft group. A founder's id is its rank among the sorted names of the
@@ -15,7 +16,7 @@ const DISK_IDS_FROM: RaftId = 1 << 63;
 /// Returns the Raft id of a member that joins a running group. Storage ids are random, so a Raft id
 /// is never reused, and the membership itself identifies the disk.
 pub(crate) fn id_of_storage(storage: StorageId) -> RaftId {
-    let (high, low) = storage.0.as_u64_pair();
+    let (high, low) = uuid::Uuid::from(storage).as_u64_pair();
     (high ^ low) | DISK_IDS_FROM
 }
 

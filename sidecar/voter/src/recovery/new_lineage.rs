@@ -128,7 +128,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    fn of(survivor: Survivor, storage: palisade_sidecar_metadata::state::StorageId) -> Plan {
+    fn of(survivor: Survivor, storage: palisade_engine::id::StorageId) -> Plan {
         let refused: Vec<_> =
             survivor.voters.iter().filter(|name| **name != survivor.name).cloned().collect();
         let unsure_entries = survivor.log_index.saturating_sub(survivor.committed_index);

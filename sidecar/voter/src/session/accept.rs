@@ -13,7 +13,7 @@ use palisade_sidecar_metadata::net::ports::Ports;
 use palisade_sidecar_metadata::net::refusals::log_refusal;
 use palisade_sidecar_metadata::net::stream::Stream;
 use palisade_sidecar_metadata::rare_warning::RareWarning;
-use palisade_sidecar_metadata::state::{Node, NodeId, View};
+use palisade_sidecar_metadata::state::{Node, View};
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::wire::frame::{HELLO_BYTES_MAX, receive, send, within};
 use palisade_sidecar_metadata::wire::hello::{Hello, HelloAnswer, HelloRefusal, Lane, Welcome};
@@ -165,7 +165,7 @@ async fn on_side_runtime(
 
 fn check(hello: &Hello, cluster: u128, view: &View) -> Result<(), HelloRefusal> {
     hello.check(cluster, &[Lane::Control, Lane::Lease, Lane::Lookup])?;
-    let known = hello.node.and_then(|node| view.node(NodeId(node)));
+    let known = hello.node.and_then(|node| view.node(node));
     // A restored directory has an old incarnation. Its registration decides whether it is accepted.
     let is_old = |node: &Node| hello.lane != Lane::Control && node.incarnation > hello.incarnation;
     match known {

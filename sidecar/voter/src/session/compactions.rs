@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use palisade_sidecar_metadata::state::{CompactionConfig, NodeId, View};
+use palisade_engine::id::NodeId;
+use palisade_sidecar_metadata::state::{CompactionConfig, View};
 use palisade_sidecar_metadata::wire::session::FromVoter;
 use palisade_sidecar_metadata::wire::session::MetadataPoint;
 

@@ -7,11 +7,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use futures_util::FutureExt;
+use palisade_engine::cluster::LogPoint;
+use palisade_engine::id::StorageId;
+use palisade_engine::{Epoch, Offset};
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::net::stream::Stream;
-use palisade_sidecar_metadata::state::{
-    Command, Duty, Epoch, Inventory, LogPoint, Node, NodeId, StorageId, View,
-};
+use palisade_sidecar_metadata::state::{Command, Duty, Inventory, Node, View};
 use palisade_sidecar_metadata::status::Answer;
 use palisade_sidecar_metadata::wire::frame::{
     MESSAGE_BYTES_MAX, RENEWAL_BYTES_MAX, receive, send, within,
@@ -67,7 +68,7 @@ pub(super) async fn serve(
     if registration.name != hello.name || registration.incarnation != hello.incarnation {
         return Err(WireError::Unexpected { expected: "a registration that matches the hello" });
     }
-    let known_as = hello.node.map(NodeId);
+    let known_as = hello.node;
     let registered = match registration::register(&context, &registration, known_as).await {
         Ok(registered) => registered,
         Err(refusal) => return send(&mut stream, &refusal).await,
@@ -130,7 +131,7 @@ async fn take_inventory(
     run: Run,
     part: Inventory,
 ) -> Result<(), WireError> {
-    let node = NodeId(run.node);
+    let node = run.node;
     let view = context.role.view();
     // Only a recovery by an earlier release leaves an earlier layout in force.
     let news = view.unclaimed().news_in(&view, node, part);
@@ -188,15 +189,19 @@ async fn take_message(
         FromNode::Copies(reports) => {
             let mut elector = context.elector();
             for report in reports {
-                let following = report.following.into_iter().map(NodeId).collect();
-                elector.follow(id_of(report.partition), Epoch(report.epoch), following);
+                let following = report.following.into_iter().collect();
+                elector.follow(
+                    id_of(report.partition),
+                    Epoch::from_packed(report.epoch),
+                    following,
+                );
             }
             drop(elector);
             context.elector_wakeup.notify_one();
         }
         FromNode::Holds(streams) => {
             let view = context.role.view();
-            let deleted = context.unknown_streams.sort(NodeId(run.node), streams, &view);
+            let deleted = context.unknown_streams.sort(run.node, streams, &view);
             if !deleted.is_empty() {
                 context.send_request(run.node, FromVoter::Deleted(deleted));
             }
@@ -204,7 +209,7 @@ async fn take_message(
         // Metadata from before the registration might not show that the node has rejoined a replica
         // set.
         FromNode::HasCopies(copies) if point_of(&context.role.view()) >= since => {
-            for part in chunk_grants(context.stray_replicas(NodeId(run.node), copies)) {
+            for part in chunk_grants(context.stray_replicas(run.node, copies)) {
                 context.send_request(run.node, FromVoter::Remove(part));
             }
         }
@@ -223,7 +228,7 @@ async fn take_message(
 
 fn note_reports(context: &SessionContext, run: Run, reports: &[GrantReport]) {
     for report in reports {
-        tracing::debug!(node = run.node, ?report, "a node reported on a grant");
+        tracing::debug!(node = %run.node, ?report, "a node reported on a grant");
         context.note_health(run, |health| match report.outcome {
             GrantReportOutcome::Ready | GrantReportOutcome::ReadyWith { .. } => health.ready += 1,
             GrantReportOutcome::Released => health.ready = health.ready.saturating_sub(1),
@@ -232,7 +237,7 @@ fn note_reports(context: &SessionContext, run: Run, reports: &[GrantReport]) {
         let event = match &report.outcome {
             GrantReportOutcome::Ready => EpochEvent::Ready,
             GrantReportOutcome::ReadyWith { self_elected } => {
-                let epochs = self_elected.iter().copied().map(Epoch);
+                let epochs = self_elected.iter().copied().map(Epoch::from_packed);
                 context.elector().tell_self_elected(id_of(report.partition), epochs);
                 EpochEvent::Ready
             }
@@ -244,7 +249,7 @@ fn note_reports(context: &SessionContext, run: Run, reports: &[GrantReport]) {
                 if *promised == report.epoch
                     || view.partition(id).is_some_and(|it| it.joining.is_some())
                 {
-                    context.elector().request_term(id, Epoch(report.epoch));
+                    context.elector().request_term(id, Epoch::from_packed(report.epoch));
                 }
                 EpochEvent::Fenced
             }
@@ -252,7 +257,12 @@ fn note_reports(context: &SessionContext, run: Run, reports: &[GrantReport]) {
             GrantReportOutcome::CutOff => EpochEvent::CutOff,
             GrantReportOutcome::Taken => continue,
         };
-        context.elector().tell(run, id_of(report.partition), Epoch(report.epoch), event);
+        context.elector().tell(
+            run,
+            id_of(report.partition),
+            Epoch::from_packed(report.epoch),
+            event,
+        );
     }
     context.elector_wakeup.notify_one();
 }
@@ -263,10 +273,12 @@ fn note_promises(context: &SessionContext, run: Run, answers: Vec<PromiseReport>
     for answer in answers {
         let promise = match answer.outcome {
             PromiseOutcome::Given { storage_id, last } => Promise::Given {
-                storage: StorageId(uuid::Uuid::from_u128(storage_id)),
-                last: LogPoint { epoch: Epoch(last.epoch), end: last.end },
+                storage: StorageId(storage_id),
+                last: LogPoint { epoch: Epoch::from_packed(last.epoch), end: Offset(last.end) },
             },
-            PromiseOutcome::Refused { promised } => Promise::Refused { promised: Epoch(promised) },
+            PromiseOutcome::Refused { promised } => {
+                Promise::Refused { promised: Epoch::from_packed(promised) }
+            }
             PromiseOutcome::Unable { reason } => {
                 let node = context.name_of(run);
                 let partition = answer.partition;
@@ -276,7 +288,7 @@ fn note_promises(context: &SessionContext, run: Run, answers: Vec<PromiseReport>
                 Promise::Unable
             }
         };
-        let term = Epoch(answer.epoch).term();
+        let term = Epoch::from_packed(answer.epoch).term();
         elector.answer(run, id_of(answer.partition), term, promise, now);
     }
     drop(elector);
@@ -307,7 +319,7 @@ async fn push<W: AsyncWrite + Unpin>(
         if let Some(peers) = next_peers(&view, run, &mut peers_index) {
             send(&mut writer, &FromVoter::Peers(peers)).await?;
         }
-        let node = NodeId(run.node);
+        let node = run.node;
         let mut messages = compactions.bring_to(&view, node);
         messages.extend(lists.bring_to(&view, context.unknown_streams.of(node, &view)));
         for message in messages {
@@ -345,10 +357,10 @@ fn next_peers(view: &View, run: Run, peers_index: &mut u64) -> Option<Vec<Peer>>
         return None;
     }
     let changed = view.nodes().filter(|node| {
-        node.version > *peers_index && node.id.0 != run.node && node.duty != Duty::Waiting
+        node.version > *peers_index && node.id != run.node && node.duty != Duty::Waiting
     });
     let peer = |node: &Node| Peer {
-        node: node.id.0,
+        node: node.id,
         address: node.data_address.clone(),
         name: node.name.clone(),
     };

@@ -1,9 +1,9 @@
 //! Converts between the types of the metadata and the types on the wire.
 
+use palisade_engine::Epoch;
 use palisade_engine::id::PartitionId as EngineId;
-use palisade_sidecar_metadata::state::{
-    Epoch, GrantView, NodeId, PartitionId, ReplicaSet, StorageId, StreamSettings, View,
-};
+use palisade_engine::id::{NodeId, StorageId};
+use palisade_sidecar_metadata::state::{GrantView, PartitionId, ReplicaSet, StreamSettings, View};
 use palisade_sidecar_metadata::wire::session::{
     GrantFrame, LogPlace, MetadataPoint, Replica, Retention, SealSet, TermReport,
 };
@@ -13,14 +13,8 @@ use crate::controller::{ReportedTerm, ReportedTerms};
 /// Converts a grant from the metadata to its wire format.
 pub(super) fn frame_of(grant: GrantView) -> GrantFrame {
     let descriptor = grant.descriptor;
-    let replicas_of = |set: &[(
-        palisade_sidecar_metadata::state::NodeId,
-        palisade_sidecar_metadata::state::StorageId,
-    )]|
-     -> Vec<Replica> {
-        set.iter()
-            .map(|(node, storage)| Replica { node: node.0, storage_id: storage.0.as_u128() })
-            .collect()
+    let replicas_of = |set: &[(NodeId, StorageId)]| -> Vec<Replica> {
+        set.iter().map(|(node, storage)| Replica { node: *node, storage_id: storage.0 }).collect()
     };
     GrantFrame {
         partition: key_of(grant.partition),
@@ -38,9 +32,9 @@ pub(super) fn frame_of(grant: GrantView) -> GrantFrame {
                 ack_quorum: *ack_quorum,
             })
             .collect(),
-        successors: descriptor.successors.iter().map(|node| node.0).collect(),
+        successors: descriptor.successors,
         retention: retention_of(grant.settings),
-        start: grant.start.map(|start| LogPlace { epoch: start.epoch.packed(), end: start.end }),
+        start: grant.start.map(|start| LogPlace { epoch: start.epoch.packed(), end: start.end.0 }),
         joining: grant.joining.map(|(set, _)| replicas_of(&set)).unwrap_or_default(),
     }
 }
@@ -57,15 +51,14 @@ pub(super) fn terms_of(view: &View, partitions: &[PartitionId]) -> Vec<GrantFram
 
 /// Converts a node's report of the terms that it has promised.
 pub(super) fn reported_terms_of(report: TermReport) -> ReportedTerms {
-    let storage_of = |id| StorageId(uuid::Uuid::from_u128(id));
     let set_of = |set: SealSet| -> ReplicaSet {
         let members = set.replicas.iter();
-        let members = members.map(|member| (NodeId(member.node), storage_of(member.storage_id)));
+        let members = members.map(|member| (member.node, StorageId(member.storage_id)));
         (members.collect(), set.ack_quorum)
     };
     ReportedTerms {
-        storage: storage_of(report.storage_id),
-        promised: Epoch(report.promised).term(),
+        storage: StorageId(report.storage_id),
+        promised: Epoch::from_packed(report.promised).term(),
         newest: report.term.map(|told| ReportedTerm {
             term: told.term,
             replica_set: set_of(told.set),

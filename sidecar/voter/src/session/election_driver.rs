@@ -96,13 +96,13 @@ async fn act(
 ) {
     for (node, partitions) in &decisions.ask {
         for part in chunk_grants(terms_of(view, partitions)) {
-            context.send_request(node.0, FromVoter::Promise(GrantRanges::of(&part)));
+            context.send_request(*node, FromVoter::Promise(GrantRanges::of(&part)));
         }
     }
     for (node, partitions) in &decisions.describe {
         for part in partitions.chunks(GRANTS_PER_PUSH_MAX) {
             let keys = part.iter().map(|id| key_of(*id)).collect();
-            context.send_request(node.0, FromVoter::Describe(keys));
+            context.send_request(*node, FromVoter::Describe(keys));
         }
     }
     let Decisions { elect, record, unseen, settle, moved, join, adopt, .. } = decisions;

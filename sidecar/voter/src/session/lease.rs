@@ -61,7 +61,7 @@ pub(super) fn renew(context: &SessionContext, run: Run) -> RenewalOutcome {
     // Both the lease table and the metadata must know the incarnation. The table keeps an old one
     // until its lease has expired, and another voter may have admitted a newer one.
     let view = context.role.view();
-    let grants_index = match view.node(palisade_sidecar_metadata::state::NodeId(run.node)) {
+    let grants_index = match view.node(run.node) {
         // A later incarnation has replaced this one, which must not take the next number and evict
         // it in turn. When it registers again, it learns why it is refused.
         Some(node) if node.incarnation > run.incarnation => return RenewalOutcome::NotRegistered,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use palisade_sidecar_metadata::net::stream::Stream;
-use palisade_sidecar_metadata::state::{GROUPS_SUFFIX, NodeId, View};
+use palisade_sidecar_metadata::state::{GROUPS_SUFFIX, View};
 use palisade_sidecar_metadata::wire::WireError;
 use palisade_sidecar_metadata::wire::frame::{receive, send, within};
 use palisade_sidecar_metadata::wire::hello::Hello;
@@ -38,7 +38,7 @@ pub(super) async fn serve(
         if let (Some(node), Some(report)) = (hello.node, &last_report)
             && !matches!(error, WireError::TimedOut { .. })
         {
-            context.role.end_reports(NodeId(node), report);
+            context.role.end_reports(node, report);
         }
         return Err(error);
     }
@@ -57,7 +57,7 @@ async fn answer(
         return Err(WireError::Closed);
     }
     if let Some(node) = hello.node {
-        context.role.record_node_contact(NodeId(node), hello.incarnation);
+        context.role.record_node_contact(node, hello.incarnation);
     }
     let answer = match request {
         Lookup::Stream { name } => owners_of(&context.role.view(), &name),
@@ -100,7 +100,7 @@ fn owners_of(view: &View, name: &str) -> LookupAnswer {
         Some(PartitionOwner {
             index,
             epoch: partition.epoch.packed(),
-            node: node.id.0,
+            node: node.id.get(),
             address: node.data_address.clone(),
         })
     });

@@ -5,9 +5,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use palisade_sidecar_metadata::state::{
-    Command, Done, Duty, NodeId, Refusal, RegisterNode, StorageId, View,
-};
+use palisade_engine::id::{NodeId, StorageId};
+use palisade_sidecar_metadata::state::{Command, Done, Duty, Refusal, RegisterNode, View};
 use palisade_sidecar_metadata::status::{Answer, Confirmed};
 use palisade_sidecar_metadata::wire::session::{
     FromVoter, MetadataPoint, NotLeading, Registered, Registration, RegistrationRefusal,
@@ -53,7 +52,7 @@ pub(super) async fn register(
         let reason = format!("it waits to be admitted: palisade node admit {}", registration.name);
         return Err(refuse_later(&reason, context.timings.retry_after));
     }
-    let run = Run { node: node.id.0, incarnation: node.incarnation };
+    let run = Run { node: node.id, incarnation: node.incarnation };
     Ok(begin_session(context, run, cluster.as_u128(), at))
 }
 
@@ -86,7 +85,7 @@ fn is_unchanged(view: &View, registration: &Registration) -> bool {
     view.node_by_name(&registration.name).is_some_and(|node| {
         !node.gone
             && node.incarnation == registration.incarnation
-            && node.storage.0.as_u128() == registration.storage_id
+            && node.storage.0 == registration.storage_id
             && node.data_address == registration.data_address
             && node.admin_address == registration.admin_address
             && node.rack == registration.rack
@@ -105,7 +104,7 @@ async fn propose(
         name: registration.name.clone(),
         rack: registration.rack.clone(),
         incarnation: registration.incarnation,
-        storage: StorageId(uuid::Uuid::from_u128(registration.storage_id)),
+        storage: StorageId(registration.storage_id),
         data_address: registration.data_address.clone(),
         admin_address: registration.admin_address.clone(),
         known_as,

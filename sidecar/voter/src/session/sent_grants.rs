@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use palisade_sidecar_metadata::state::{NodeId, Partition, PartitionId, StreamSettings, View};
+use palisade_sidecar_metadata::state::{Partition, PartitionId, StreamSettings, View};
 use palisade_sidecar_metadata::wire::session::{GrantFrame, Push};
 
 use super::convert::{frame_of, key_of, point_of};
@@ -31,7 +31,7 @@ impl SentGrants {
     /// Returns the pushes that bring the node's `run` to `view`.
     pub(super) fn bring_to(&mut self, view: &View, run: Run) -> Vec<Push> {
         let at = point_of(view);
-        let grants_index = view.node(NodeId(run.node)).map(|node| node.grants_index);
+        let grants_index = view.node(run.node).map(|node| node.grants_index);
         match self.grants.pushed() {
             Some(pushed) if at <= pushed => return Vec::new(),
             Some(_) if grants_index == self.grants_index => return self.grants.change(at, []),
@@ -74,18 +74,18 @@ impl SentGrants {
 
 /// A run that another has replaced owns nothing.
 fn owned(view: &View, run: Run) -> impl Iterator<Item = PartitionId> {
-    let node = view.node(NodeId(run.node)).filter(|node| node.incarnation == run.incarnation);
+    let node = view.node(run.node).filter(|node| node.incarnation == run.incarnation);
     node.into_iter().flat_map(|node| view.owned(node.id))
 }
 
 fn grant(view: &View, run: Run, id: PartitionId) -> Option<GrantFrame> {
-    let is_current = view.node(NodeId(run.node))?.incarnation == run.incarnation;
-    let grant = view.grant(id).filter(|grant| grant.epoch.node() == Some(NodeId(run.node)))?;
+    let is_current = view.node(run.node)?.incarnation == run.incarnation;
+    let grant = view.grant(id).filter(|grant| grant.epoch.node() == Some(run.node))?;
     // An epoch belongs to one incarnation (`PROTOCOL.md` 3), so skip the grants of any other.
     (is_current && grant.incarnation == run.incarnation).then(|| frame_of(grant))
 }
 
 fn all_grants(view: &View, run: Run) -> impl Iterator<Item = GrantFrame> {
-    let grants = view.grants_for(NodeId(run.node)).into_iter();
+    let grants = view.grants_for(run.node).into_iter();
     grants.filter(move |grant| grant.incarnation == run.incarnation).map(frame_of)
 }

@@ -10,9 +10,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use palisade_engine::id::NodeId;
 use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::rare_warning::RareWarning;
-use palisade_sidecar_metadata::state::{Command, Duty, NodeId, PartitionId, View};
+use palisade_sidecar_metadata::state::{Command, Duty, PartitionId, View};
 use palisade_sidecar_metadata::status::{
     Confirmed, DataLoad, NodeLoad, NotLeading as RoleNotLeading,
 };
@@ -68,7 +69,7 @@ pub struct SessionStatus {
     /// The number of nodes that have a session with this voter.
     pub sessions: usize,
     /// The ids of the nodes that are silent.
-    pub suspected: Vec<u32>,
+    pub suspected: Vec<NodeId>,
     /// Whether so many leases expired at once that the voter suspects its own connectivity.
     pub is_doubting: bool,
     /// The number of renewals granted since the start.
@@ -93,7 +94,7 @@ pub struct SessionStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeHealth {
     /// The node's id.
-    pub node: u32,
+    pub node: NodeId,
     /// The node's incarnation.
     pub incarnation: u64,
     /// The last metadata point that the node has applied.
@@ -116,13 +117,13 @@ pub(super) struct SessionContext {
     pub(super) slots: ConnectionSlots,
     leases: Mutex<LeaseTable>,
     /// The control connection of each node. A newer one closes its predecessor.
-    control: Mutex<HashMap<u32, Control>>,
+    control: Mutex<HashMap<NodeId, Control>>,
     elector: Mutex<Elector>,
     replica_health: Mutex<ReplicaHealth>,
     /// Wakes the election driver when a node reports something that may decide an election.
     pub(super) elector_wakeup: Notify,
     pub(super) stranded: AtomicUsize,
-    health: Mutex<HashMap<u32, NodeHealth>>,
+    health: Mutex<HashMap<NodeId, NodeHealth>>,
     pub(super) unknown_streams: UnknownStreams,
     pub(super) stamps: ReportedStamps,
     pub(super) leading: watch::Sender<bool>,
@@ -255,7 +256,7 @@ impl SessionContext {
 
     /// Returns the name of an incarnation's node.
     pub(super) fn name_of(&self, run: Run) -> String {
-        self.role.view().node_name(NodeId(run.node))
+        self.role.view().node_name(run.node)
     }
 
     /// Proves that this voter leads, with a leader check that begins after this call.
@@ -316,7 +317,7 @@ impl SessionContext {
     /// changes and closes when the connection is replaced, and the queue of requests for the node.
     pub(super) fn take_control(
         &self,
-        node: u32,
+        node: NodeId,
     ) -> (watch::Receiver<()>, mpsc::Receiver<FromVoter>) {
         let (changed, told) = watch::channel(());
         let (requests, asked) = mpsc::channel(REQUESTS_MAX);
@@ -326,7 +327,7 @@ impl SessionContext {
 
     /// Forgets a control connection that has ended. Returns false if a newer one has already
     /// replaced it.
-    pub(super) fn drop_control(&self, node: u32, told: &watch::Receiver<()>) -> bool {
+    pub(super) fn drop_control(&self, node: NodeId, told: &watch::Receiver<()>) -> bool {
         let mut control = lock(&self.control);
         let is_current = told.has_changed().is_ok();
         if is_current {
@@ -348,7 +349,7 @@ impl SessionContext {
         // too.
         let now = Reading::now();
         let is_online = |member: NodeId| {
-            control.contains_key(&member.0) && self.leases().is_renewing(member, now)
+            control.contains_key(&member) && self.leases().is_renewing(member, now)
         };
         let is_stray = |id: &PartitionId| {
             // A member that has lost files needs the old replicas for its repair.
@@ -360,12 +361,12 @@ impl SessionContext {
     }
 
     /// Sends a request to a node, if it has a session and its queue is not full.
-    pub(super) fn send_request(&self, node: u32, request: FromVoter) {
+    pub(super) fn send_request(&self, node: NodeId, request: FromVoter) {
         let control = lock(&self.control);
         let told = control.get(&node).map(|control| control.requests.try_send(request).is_ok());
         if told != Some(true) {
             tracing::debug!(
-                node,
+                %node,
                 "dropped a request: the node has no session or its queue is full"
             );
         }
@@ -376,7 +377,7 @@ impl SessionContext {
         let view = self.role.view();
         let health = lock(&self.health);
         let told = health.values().filter_map(|health| {
-            let node = view.node(NodeId(health.node))?;
+            let node = view.node(health.node)?;
             (!node.gone).then(|| (node.name.clone(), &health.load))
         });
         DataLoad::of(told)
@@ -385,7 +386,7 @@ impl SessionContext {
     /// Forgets the reports of nodes that are gone.
     fn forget_health(&self) {
         let view = self.role.view();
-        lock(&self.health).retain(|node, _| view.node(NodeId(*node)).is_some_and(|n| !n.gone));
+        lock(&self.health).retain(|node, _| view.node(*node).is_some_and(|n| !n.gone));
     }
 
     pub(super) fn note_health(&self, run: Run, change: impl FnOnce(&mut NodeHealth)) {
@@ -431,7 +432,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 fn members(view: &View) -> impl Iterator<Item = Run> {
     let members = view.nodes().filter(|node| !node.gone && node.duty != Duty::Waiting);
-    members.map(|node| Run { node: node.id.0, incarnation: node.incarnation })
+    members.map(|node| Run { node: node.id, incarnation: node.incarnation })
 }
 
 /// Converts the role's leader hint to its wire format.
@@ -460,7 +461,7 @@ async fn notify_changes(context: Arc<SessionContext>, mut stopped: watch::Receiv
         let is_for_all =
             is_other_history || view.nodes_index() > told.index || restoring != was_restoring;
         for node in view.nodes().filter(|n| is_for_all || n.grants_index > told.index) {
-            if let Some(lane) = control.get(&node.id.0) {
+            if let Some(lane) = control.get(&node.id) {
                 lane.changed.send_replace(());
             }
         }
@@ -482,7 +483,7 @@ fn push_deletions(context: &SessionContext, told: u64, index_last: u64) {
         }
     }
     for (node, streams) in by_node {
-        context.send_request(node.0, FromVoter::Deleted(streams));
+        context.send_request(node, FromVoter::Deleted(streams));
     }
 }
 
@@ -540,7 +541,7 @@ async fn watch_fitness(context: Arc<SessionContext>, mut stopped: watch::Receive
 
 fn forget_gone_nodes(leases: &mut LeaseTable, view: &View) {
     for run in leases.condemned() {
-        let node = view.node(NodeId(run.node));
+        let node = view.node(run.node);
         if node.is_none_or(|node| node.gone || node.incarnation > run.incarnation) {
             leases.forget(run);
         }
@@ -562,7 +563,7 @@ async fn declare_gone(context: &Arc<SessionContext>) {
     for run in condemned {
         let context = context.clone();
         proposals.spawn(async move {
-            let node = NodeId(run.node);
+            let node = run.node;
             let command = Command::NodeGone { node, incarnation: run.incarnation };
             let answer = context.role.propose_in(term, command, context.timings.renew).await;
             if let palisade_sidecar_metadata::status::Answer::Admitted { index, .. } = answer {

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use palisade_sidecar_metadata::state::{Command, NodeId, Stamp};
+use palisade_engine::id::NodeId;
+use palisade_sidecar_metadata::state::{Command, Stamp};
 use palisade_sidecar_metadata::status::Answer;
 use palisade_sidecar_metadata::stop_flag::raised;
 use tokio::sync::{Notify, watch};
@@ -32,7 +33,7 @@ impl ReportedStamps {
         self.reported.notified().await;
         let taken =
             std::mem::take(&mut *self.stamps.lock().unwrap_or_else(PoisonError::into_inner));
-        taken.into_iter().map(|(run, stamp)| (NodeId(run.node), run.incarnation, stamp)).collect()
+        taken.into_iter().map(|(run, stamp)| (run.node, run.incarnation, stamp)).collect()
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::convert::Infallible;
 
-use palisade_sidecar_metadata::state::{Command, NodeId};
+use palisade_sidecar_metadata::state::Command;
 use palisade_sidecar_metadata::status::Answer;
 use palisade_sidecar_metadata::wire::lookup::LookupAnswer;
 use tokio::time::sleep;
@@ -33,7 +33,7 @@ pub(super) async fn create_coordinators(context: &SessionContext) -> LookupAnswe
 /// Records the wire version of a session's node. A voter of release 0.4.0 creates no coordinators
 /// without it.
 pub(super) async fn record_version(context: &SessionContext, run: Run, version: u8) -> Infallible {
-    let node = NodeId(run.node);
+    let node = run.node;
     loop {
         let view = context.role.view();
         let is_recorded = view.node(node).is_none_or(|node| view.wire_version(node).is_some());

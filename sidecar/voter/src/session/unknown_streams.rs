@@ -7,7 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use palisade_sidecar_metadata::state::{NodeId, View};
+use palisade_engine::id::NodeId;
+use palisade_sidecar_metadata::state::View;
 use uuid::Uuid;
 
 /// The unknown streams that each node has reported.

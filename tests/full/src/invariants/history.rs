@@ -1,6 +1,6 @@
 //! The history of a cluster run, which is the checkers' only input.
 //!
-//! It records only events that the engine's API shows. Timestamps are true time, which no node knows.
+//! It has only events that the engine's API shows. Timestamps are true time, which no node knows.
 
 use std::fmt;
 use std::time::Duration;

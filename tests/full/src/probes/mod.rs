@@ -1,4 +1,4 @@
-//! The workload of probes: clients that call the nodes' engines directly, as an embedding broker does.
+//! The probes: clients that call the nodes' engines directly, as an embedding broker does.
 //!
 //! They see promises, epochs and replicas, which no client on the network sees. So their history is
 //! checked against every invariant about order, from I1 to I12.

@@ -32,7 +32,7 @@ async fn commit_on_each_node(cluster: &Cluster) -> Result<(), Error> {
     let mut producer = TransactionClient::start(node::new_client(cluster), "teller").await?;
     let transaction = producer.begin().await?;
     for partition in 0..3 {
-        transaction.append("spread", partition, RecordBatch::single(b"tea")?.into()).await?;
+        transaction.append("spread", partition, RecordBatch::single(b"tea")?).await?;
     }
     Ok(transaction.commit().await?)
 }

@@ -38,7 +38,7 @@ pub(super) async fn restore_jobs(
             let jobs = unfinished.jobs_in(&stored, clock.now(), producer_id);
             for jobs in jobs.cannot("restore", name)? {
                 let jobs = jobs.compressed(stored.encoding().compression);
-                batches.push(jobs.cannot("restore", name)?.into());
+                batches.push(jobs.cannot("restore", name)?);
             }
         }
         sender.send(&batches).await.cannot("restore", name)?;

@@ -36,7 +36,7 @@ async fn records_retention_and_dead_letters_are_refused() {
     let stream = CreateStreamRequest { name: "q".to_owned(), ..Default::default() };
     let mut queue = CreateQueueRequest::new(stream, QueueConfig::default());
     queue.config.dead_letter = Some(KAFKA_GROUPS_STREAM.to_owned());
-    let batch = RecordBatch::single(b"foreign").unwrap().into();
+    let batch = RecordBatch::single(b"foreign").unwrap();
 
     let appended = data.append(KAFKA_GROUPS_STREAM, 0, batch, Default::default()).await;
     let answers =

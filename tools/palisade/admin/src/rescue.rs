@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Context;
 use futures_util::future::try_join_all;
 use palisade_cli::{AdminArgs, StreamAdoptArgs};
+use palisade_engine::id::NodeId;
 use palisade_process::outcome::{Outcome, Refusal};
 use palisade_sidecar::admin::{
     AdminAnswer, AdminClient, Adoption, NodeEntry, SafeguardRequest, ToolChange,
 };
 use palisade_sidecar::types::{Duty, GROUPS_SUFFIX, OperationId};
 use palisade_sidecar_metadata::state::{
-    NodeId, PartitionId, StreamRole, TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM,
+    PartitionId, StreamRole, TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM,
 };
 use uuid::Uuid;
 
@@ -154,7 +155,7 @@ pub(crate) async fn replicas_of(
         let is_empty = partition.watermarks.log_end == 0;
         let is_restoring = unfinished.iter().any(|it| *it == id.stream.to_string());
         replicas.push(Replica {
-            node: NodeId(node.id),
+            node: NodeId::new(node.id).with_context(asking)?,
             stream: stream.to_owned(),
             id,
             is_empty,

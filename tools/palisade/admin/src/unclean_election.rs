@@ -1,12 +1,13 @@
 //! `palisade partition recover`: lets partitions continue from one replica.
 
 use palisade_cli::{ChangeArgs, PartitionRecoverArgs, parse_partition};
+use palisade_engine::Epoch;
 use palisade_process::outcome::{Outcome, Refusal, UsageError};
 use palisade_sidecar::admin::{
     AdminAnswer, AdminChange, ChangeRequest, PartitionHealth, ToolChange,
 };
 use palisade_sidecar::types::{OperationId, ReplicaState, ReplicaStatus};
-use palisade_sidecar_metadata::state::{Epoch, PartitionId};
+use palisade_sidecar_metadata::state::PartitionId;
 use tokio::sync::OnceCell;
 
 use crate::losses::warn_and_confirm;

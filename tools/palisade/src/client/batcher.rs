@@ -274,7 +274,7 @@ impl<'a> OpenBatches<'a> {
     }
 
     fn try_push(&mut self, index: usize, record: &Record<'_>) -> anyhow::Result<()> {
-        let batch = self.open[index].get_or_insert_with(|| Box::new(RecordBatch::builder(0)));
+        let batch = self.open[index].get_or_insert_with(|| Box::new(RecordBatch::builder()));
         let before = batch.payload_bytes();
         batch.push_record(record)?;
         if self.open_bytes == 0 {

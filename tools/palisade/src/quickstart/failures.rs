@@ -69,7 +69,7 @@ async fn append_one(
     partition: u32,
     input: &Input,
 ) -> anyhow::Result<u64> {
-    let mut batch = RecordBatch::builder(input.record(0).len());
+    let mut batch = RecordBatch::builder();
     batch.push(input.record(0)).context("the first record")?;
     let mut producer = ProducerClient::new(client.clone(), stream, partition);
     let appended = producer.append(batch.finish(), AppendOptions::default()).await;

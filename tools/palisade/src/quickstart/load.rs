@@ -96,7 +96,10 @@ struct OpenBatch {
 
 impl OpenBatch {
     fn new() -> OpenBatch {
-        OpenBatch { builder: RecordBatch::builder(64 << 10), record_numbers: Vec::new() }
+        OpenBatch {
+            builder: RecordBatchBuilder::with_capacity(64 << 10),
+            record_numbers: Vec::new(),
+        }
     }
 }
 
@@ -159,7 +162,7 @@ pub(crate) async fn append_singly(
     let mut ack_ns = latencies();
     for number in 0..count {
         let bytes = input.record(number as usize);
-        let mut batch = RecordBatch::builder(bytes.len());
+        let mut batch = RecordBatch::builder();
         batch.push(bytes).with_context(|| format!("record {number} of the input"))?;
         let sent = SystemClock.now();
         let appended = client.append(stream, 0, batch.finish(), AppendOptions::default()).await;

@@ -38,7 +38,7 @@ pub(super) async fn lose_owner(
     cluster: &mut Cluster,
     client: &DataClient,
 ) -> anyhow::Result<(QueueReport, Failed)> {
-    let mut batch = RecordBatch::builder(0);
+    let mut batch = RecordBatch::builder();
     (0..JOBS).try_for_each(|job| batch.push(format!("job {job}").as_bytes()))?;
     client
         .append(QUEUE, 0, batch.finish(), AppendOptions::default())

@@ -25,7 +25,7 @@ fn queue_that_has_filled_its_disk_can_be_drained() {
     create(&cluster, "jobs --kind queue --segment-bytes 4M");
     let client = DataClient::new(DataClientConfig::new(vec![cluster.address("n1")]));
     let runtime = Runtime::new().unwrap();
-    let mut batch = RecordBatch::builder(0);
+    let mut batch = RecordBatch::builder();
     batch.push(&vec![7; 512 << 10]).unwrap();
     let batch = batch.finish();
     let send =

@@ -25,7 +25,7 @@ use palisade_sidecar::client::RecordBatch;
 /// If they exceed the size of a batch.
 #[must_use]
 pub fn batch_of(records: impl IntoIterator<Item = impl AsRef<str>>) -> RecordBatch {
-    let mut batch = RecordBatch::builder(0);
+    let mut batch = RecordBatch::builder();
     for record in records {
         batch.push(record.as_ref().as_bytes()).expect("the records are small");
     }

@@ -18,7 +18,7 @@ use palisade_engine_io::AnyFile;
 pub(crate) struct EntryId(NonZeroU64);
 
 impl EntryId {
-    pub(super) const FIRST: EntryId = EntryId(NonZeroU64::MIN);
+    pub(crate) const FIRST: EntryId = EntryId(NonZeroU64::MIN);
 
     pub(crate) fn next(self) -> EntryId {
         EntryId(self.0.saturating_add(1))

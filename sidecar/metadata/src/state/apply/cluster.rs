@@ -1,9 +1,9 @@
 //! Cluster-wide commands: formation and configuration.
 
+use palisade_engine::id::StorageId;
 use uuid::Uuid;
 
 use super::{VOTERS_MAX, check_limit, check_version};
-use crate::state::id::StorageId;
 use crate::state::name;
 use crate::state::outcome::Done;
 use crate::state::refusal::Refusal;

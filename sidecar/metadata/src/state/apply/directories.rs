@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use palisade_engine::id::{NodeId, StorageId};
+
 use crate::state::command::RegisterNode;
 use crate::state::directory_history::{DirectoryHistory, Stamp};
-use crate::state::id::{NodeId, PartitionId, StorageId};
+use crate::state::id::PartitionId;
 use crate::state::name;
 use crate::state::node::{Duty, Node};
 use crate::state::outcome::Done;

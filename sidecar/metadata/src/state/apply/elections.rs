@@ -2,8 +2,10 @@
 
 use std::collections::VecDeque;
 
+use palisade_engine::Epoch;
+
 use crate::state::command::{ElectOwner, RecordOwner, Won};
-use crate::state::id::{Epoch, PartitionId};
+use crate::state::id::PartitionId;
 use crate::state::name;
 use crate::state::outcome::Done;
 use crate::state::refusal::Refusal;

@@ -19,10 +19,11 @@ mod tables;
 mod transactions;
 mod users;
 
+use palisade_engine::id::NodeId;
 use uuid::Uuid;
 
 use super::command::{Command, Proposal};
-use super::id::{NodeId, OperationId, PartitionId};
+use super::id::{OperationId, PartitionId};
 use super::outcome::{Done, Operation, Outcome};
 use super::refusal::Refusal;
 use super::upgrade::{OLDEST_PEER_LAYOUT, recorded_bytes};

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use palisade_engine::id::NodeId;
+
 use super::{NODES_MAX, WAITING_MAX, check_limit, check_version};
 use crate::state::command::RegisterNode;
-use crate::state::id::NodeId;
 use crate::state::name;
 use crate::state::node::{Duty, Node};
 use crate::state::outcome::Done;
@@ -30,6 +31,8 @@ impl View {
         let (id, is_new_incarnation) = match &known {
             None => {
                 check_limit("nodes", self.nodes.len(), NODES_MAX)?;
+                // Each recovery of the metadata skips ids.
+                check_limit("node ids", self.node_id_last as usize, NodeId::MAX.into())?;
                 if self.has_manual_admission() {
                     let waiting = self.nodes().filter(|node| node.duty == Duty::Waiting).count();
                     check_limit("nodes that wait to be admitted", waiting, WAITING_MAX)?;
@@ -96,12 +99,12 @@ impl View {
     /// assigned the previous id, and a new lineage skips that range.
     fn next_node_id(&mut self, known_as: Option<NodeId>) -> NodeId {
         let is_free =
-            |id: &NodeId| (1..=self.node_id_last).contains(&id.0) && self.node(*id).is_none();
+            |id: &NodeId| (1..=self.node_id_last).contains(&id.get()) && self.node(*id).is_none();
         if let Some(kept) = known_as.filter(is_free) {
             return kept;
         }
         self.node_id_last += 1;
-        NodeId(self.node_id_last)
+        NodeId::of(self.node_id_last)
     }
 
     /// Starts a new term for every partition that the node's previous incarnation owned, because an

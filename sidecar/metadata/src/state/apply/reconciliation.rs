@@ -3,14 +3,15 @@
 
 use std::sync::Arc;
 
+use palisade_engine::id::NodeId;
 use uuid::Uuid;
 
 use super::elections::changed;
 use super::streams::check_replica_count;
 use crate::state::replication::{Declarations, majority_of};
 use crate::state::{
-    Done, NodeId, OPEN_SETS_MAX, Partition, PartitionId, Reason, Refusal, ReplicaSet,
-    ReplicationChange, SetChange, SetStep, View,
+    Done, OPEN_SETS_MAX, Partition, PartitionId, Reason, Refusal, ReplicaSet, ReplicationChange,
+    SetChange, SetStep, View,
 };
 
 impl View {

@@ -7,12 +7,13 @@
 
 use std::sync::Arc;
 
+use palisade_engine::id::NodeId;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::elections::changed;
 use crate::state::command::Adopted;
-use crate::state::id::{NodeId, PartitionId};
+use crate::state::id::PartitionId;
 use crate::state::labels::Labelled;
 use crate::state::node::Duty;
 use crate::state::outcome::Done;
@@ -60,7 +61,7 @@ impl View {
         self.index = recovery.index;
         self.voters.retain(|name, _| *name == recovery.voter);
         self.recoveries.push(recovery);
-        self.node_id_last = (self.node_id_last + NODE_IDS_SKIPPED).min(NodeId::MAX.0);
+        self.node_id_last = (self.node_id_last + NODE_IDS_SKIPPED).min(NodeId::MAX);
         self.stream_count += STREAMS_SKIPPED;
         self.pause_retention();
         let partitions: Vec<PartitionId> = self.partitions().map(|(id, ..)| id).collect();

@@ -2,9 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use palisade_engine::Epoch;
+use palisade_engine::id::{NodeId, StorageId};
+
 use super::elections::changed;
 use crate::state::command::Moved;
-use crate::state::id::{Epoch, NodeId, PartitionId, StorageId};
+use crate::state::id::PartitionId;
 use crate::state::node::Duty;
 use crate::state::outcome::Done;
 use crate::state::refusal::Refusal;

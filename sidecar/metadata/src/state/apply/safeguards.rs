@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
+use palisade_engine::Epoch;
+use palisade_engine::id::NodeId;
 use uuid::Uuid;
 
 use super::recovery::TERMS_SKIPPED;
@@ -11,10 +13,9 @@ use super::streams::{check_replica_count, check_shape};
 use crate::state::replication::majority_of;
 use crate::state::safeguards::Adoption;
 use crate::state::{
-    AUTOMATIC_POLICY_LABEL, CreateStream, Done, Epoch, GROUPS_SUFFIX, Inventory, Labelled, NodeId,
-    Partition, PartitionId, Policy, REPLICAS_TARGET_LABEL, RESTORING_LABEL, Reason, Refusal,
-    Stream, StreamKind, StreamRole, StreamSettings, TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM,
-    View,
+    AUTOMATIC_POLICY_LABEL, CreateStream, Done, GROUPS_SUFFIX, Inventory, Labelled, Partition,
+    PartitionId, Policy, REPLICAS_TARGET_LABEL, RESTORING_LABEL, Reason, Refusal, Stream,
+    StreamKind, StreamRole, StreamSettings, TRANSACTION_PARTITIONS, TRANSACTIONS_STREAM, View,
 };
 
 /// Closes a stream, and matches the checksums of no backup.

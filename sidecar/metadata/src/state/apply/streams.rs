@@ -3,13 +3,15 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use palisade_engine::Epoch;
+use palisade_engine::id::NodeId;
 use uuid::Uuid;
 
 use super::{
     PARTITIONS_MAX, REPLICAS_MAX, STREAMS_MAX, TOMBSTONES_MAX, check_limit, check_version,
 };
 use crate::state::command::{CreateStream, STREAM_PARTITIONS_MAX};
-use crate::state::id::{Epoch, NodeId, PartitionId};
+use crate::state::id::PartitionId;
 use crate::state::labels::Labelled;
 use crate::state::node::Duty;
 use crate::state::outcome::Done;

@@ -3,8 +3,10 @@
 
 use std::sync::Arc;
 
-use crate::state::Epoch;
-use crate::state::id::{NodeId, PartitionId};
+use palisade_engine::Epoch;
+use palisade_engine::id::NodeId;
+
+use crate::state::id::PartitionId;
 use crate::state::node::{Duty, Node};
 use crate::state::shared_map::SharedMap;
 use crate::state::stream::Partition;

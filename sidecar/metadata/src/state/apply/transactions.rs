@@ -1,11 +1,12 @@
 //! Creates the stream of the transaction coordinators, and records the nodes' wire versions.
 
+use palisade_engine::id::NodeId;
 use uuid::Uuid;
 
 use super::fitting::coordinators_minimum;
 use crate::state::replication::{GROUP_REPLICAS, majority_of};
 use crate::state::{
-    AUTOMATIC_POLICY_LABEL, CreateStream, Done, Duty, Labelled, Node, NodeId, Policy,
+    AUTOMATIC_POLICY_LABEL, CreateStream, Done, Duty, Labelled, Node, Policy,
     REPLICAS_TARGET_LABEL, Refusal, StreamKind, StreamRole, StreamSettings, TRANSACTION_PARTITIONS,
     TRANSACTIONS_STREAM, View,
 };

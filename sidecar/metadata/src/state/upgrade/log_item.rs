@@ -10,6 +10,8 @@
 
 use std::fmt;
 
+use palisade_engine::Epoch;
+use palisade_engine::id::NodeId;
 use serde::de::{self, SeqAccess, Visitor};
 use serde::ser::SerializeStruct;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -18,8 +20,8 @@ use uuid::Uuid;
 use super::codec::{encode, encode_as};
 use crate::security::UserChange;
 use crate::state::{
-    Adoption, Command, CreateStream, DirectoryHistory, Epoch, Inventory, LabelChange, NodeId,
-    OperationId, PartitionId, Proposal, QueueConfig, RegisterNode, SetChange, Stamp, StreamChange,
+    Adoption, Command, CreateStream, DirectoryHistory, Inventory, LabelChange, OperationId,
+    PartitionId, Proposal, QueueConfig, RegisterNode, SetChange, Stamp, StreamChange,
 };
 use crate::wire::users::UserOffer;
 

@@ -5,6 +5,7 @@
 
 #![expect(missing_docs, reason = "internal to the sidecar")]
 
+use palisade_engine::id::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -56,7 +57,7 @@ pub struct HealthReport {
     /// Whether only some shards are stalled. They give up their partitions, and the others go on.
     pub is_stall_partial: bool,
     /// Whether the last probe of each neighbouring node has succeeded.
-    pub probes: BTreeMap<u32, bool>,
+    pub probes: BTreeMap<NodeId, bool>,
     /// Whether the data port has opened so recently that failed probes of it may be older.
     pub is_starting: bool,
     /// `None` until the disk has been measured.
@@ -65,7 +66,7 @@ pub struct HealthReport {
     /// The neighbours that say that their probes of this node fail. Their own reports may be too
     /// large to arrive.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub unreached_by: BTreeSet<u32>,
+    pub unreached_by: BTreeSet<NodeId>,
     /// Whether the neighbours cannot connect to a port at which the node's program serves clients.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_client_port_blocked: bool,
@@ -99,7 +100,7 @@ pub struct Succession {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LearnerProgress {
     pub partition: PartitionId,
-    pub node: u32,
+    pub node: NodeId,
     pub copied_records: u64,
     pub total_records: u64,
 }
@@ -151,17 +152,20 @@ impl HealthReport {
 }
 
 /// The replicas on one other node that are not in sync with the reporting owner.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerLag {
-    pub node: u32,
+    pub node: NodeId,
     /// The number of such replicas, including unlisted ones.
+    #[serde(default)]
     pub replicas: u64,
     /// The total number of records that they lack.
+    #[serde(default)]
     pub lag_records: u64,
     /// The longest lag among them.
+    #[serde(default)]
     pub lag_ms: u64,
     /// The replicas with the longest lag, up to the report's limit.
+    #[serde(default)]
     pub listed: Vec<PartitionLag>,
 }
 
@@ -187,6 +191,13 @@ pub struct HealthAnswer {
 }
 
 impl PeerLag {
+    /// Returns the lag of a node whose replicas are all in sync.
+    #[must_use]
+    pub fn none(node: NodeId) -> PeerLag {
+        let (replicas, lag_records, lag_ms, listed) = Default::default();
+        PeerLag { node, replicas, lag_records, lag_ms, listed }
+    }
+
     /// Returns the number of lagging replicas that the report counts but does not list.
     pub fn unlisted(&self) -> u64 {
         self.replicas.saturating_sub(self.listed.len() as u64)

@@ -1,8 +1,9 @@
 //! Replaces owners whose node should own nothing more, because it is stopping gracefully or is
 //! drained.
 
+use palisade_engine::id::NodeId;
 use palisade_sidecar_metadata::state::{
-    Duty, ElectOwner, Node, NodeId, Partition, PartitionId, Reason, View,
+    Duty, ElectOwner, Node, Partition, PartitionId, Reason, View,
 };
 
 use super::{Decisions, Elector, ElectorInput, propose};
@@ -31,8 +32,7 @@ impl Elector {
                 continue;
             }
             // The node may still be connected, and should win only if no other can.
-            failed_replicas
-                .insert((*id, Run { node: owner.0, incarnation: partition.incarnation }));
+            failed_replicas.insert((*id, Run { node: owner, incarnation: partition.incarnation }));
             let partition = *id;
             let expected_epoch = *epoch;
             let reason = Reason::OwnerGone;
@@ -90,7 +90,7 @@ impl Elector {
             return;
         }
         let unable = election.unable.iter().filter_map(|node| view.node(*node));
-        let run = |node: &Node| Run { node: node.id.0, incarnation: node.incarnation };
+        let run = |node: &Node| Run { node: node.id, incarnation: node.incarnation };
         self.failed_replicas.extend(unable.map(|node| (id, run(node))));
     }
 
@@ -101,7 +101,7 @@ impl Elector {
         input.cannot_serve(node)
             || input.lacks_link(&self.sessions, node, id)
             || input.view.copy_fault(node, id).is_some()
-            || self.failed_replicas.contains(&(id, Run { node: node.0, incarnation }))
+            || self.failed_replicas.contains(&(id, Run { node, incarnation }))
     }
 }
 

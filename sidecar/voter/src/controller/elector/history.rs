@@ -4,7 +4,8 @@
 //! Each one that served has its marker in the log of every later owner, which reports it. No
 //! election waits for this.
 
-use palisade_sidecar_metadata::state::{Epoch, HISTORY_MAX, PartitionId, View};
+use palisade_engine::Epoch;
+use palisade_sidecar_metadata::state::{HISTORY_MAX, PartitionId, View};
 
 use super::Elector;
 

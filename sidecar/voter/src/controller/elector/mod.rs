@@ -13,16 +13,19 @@ mod reports;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use palisade_engine::Epoch;
 use palisade_engine::cluster::seal::Answer;
+use palisade_engine::cluster::{LogPoint, Member};
+use palisade_engine::id::{NodeId, StorageId};
 use palisade_sidecar_metadata::state::{
-    Adopted, Duty, ElectOwner, Epoch, LogPoint, Moved, NodeId, Partition, PartitionId, Policy,
-    Reason, ReplicaFault, SetChange, StorageId, View, Won,
+    Adopted, Duty, ElectOwner, Moved, Partition, PartitionId, Policy, Reason, ReplicaFault,
+    SetChange, View, Won,
 };
 
 use self::pending_owners::PendingOwners;
 use super::Conditions;
 use super::clock_reading::Reading;
-use super::election::{Election, choose, last_owned, member_of, members, point_of, won};
+use super::election::{Election, choose, last_owned, members, won};
 use super::input::{ElectorInput, ElectorRules, NodeSession};
 use super::lease_table::Run;
 use super::preferred_owner::PreferredOwners;
@@ -180,20 +183,20 @@ impl Elector {
     /// Records that a node incarnation has opened a session.
     pub fn connect(&mut self, run: Run, now: Reading) {
         let session = NodeSession { incarnation: run.incarnation, is_connected: true, since: now };
-        self.sessions.insert(NodeId(run.node), session);
-        self.new_sessions.insert(NodeId(run.node));
+        self.sessions.insert(run.node, session);
+        self.new_sessions.insert(run.node);
         // Earlier requests may never have reached the node.
         for election in self.elections.values_mut() {
-            election.asked.forget(NodeId(run.node));
+            election.asked.forget(run.node);
         }
         for inquiry in self.inquiries.values_mut() {
-            inquiry.asked.forget(NodeId(run.node));
+            inquiry.asked.forget(run.node);
         }
     }
 
     /// Records that the session of a node incarnation has ended.
     pub fn disconnect(&mut self, run: Run, now: Reading) {
-        let session = self.sessions.get_mut(&NodeId(run.node));
+        let session = self.sessions.get_mut(&run.node);
         if let Some(session) = session.filter(|session| session.incarnation == run.incarnation) {
             *session = NodeSession { is_connected: false, since: now, ..*session };
         }
@@ -206,17 +209,17 @@ impl Elector {
         };
         match promise {
             Promise::Given { storage, last } => {
-                let Some(member) = member_of(NodeId(run.node), storage) else { return };
-                election.unable.remove(&NodeId(run.node));
+                let member = Member { node: run.node, storage };
+                election.unable.remove(&run.node);
                 election.answers.retain(|answer| answer.member != member);
-                election.answers.push(Answer { member, last: point_of(last) });
+                election.answers.push(Answer { member, last });
             }
             Promise::Refused { .. } => {
                 election.refused.get_or_insert(now);
             }
             Promise::Unable => {
-                election.unable.insert(NodeId(run.node));
-                election.asked.note_answer(NodeId(run.node));
+                election.unable.insert(run.node);
+                election.asked.note_answer(run.node);
             }
         }
     }
@@ -231,7 +234,7 @@ impl Elector {
     /// Records the terms that a replica remembers for a partition.
     pub fn describe(&mut self, run: Run, id: PartitionId, told: ReportedTerms) {
         if let Some(inquiry) = self.inquiries.get_mut(&id) {
-            inquiry.record(NodeId(run.node), told);
+            inquiry.record(run.node, told);
         }
     }
 
@@ -249,7 +252,7 @@ impl Elector {
         };
         // A follower reports its own disk failure under the owner's epoch. That is no reason to
         // depose the owner.
-        let is_owner = epoch.node() == Some(NodeId(run.node));
+        let is_owner = epoch.node() == Some(run.node);
         match event {
             EpochEvent::Ready | EpochEvent::CutOff => {
                 if self.ready.get(&id).is_none_or(|(known, _)| *known <= epoch) {
@@ -323,7 +326,7 @@ impl Elector {
             self.pruned = Some(now);
             // Stale entries match no lookup, and there may be too many to visit in every pass.
             self.failed_replicas.retain(|(id, run)| {
-                let node = view.node(NodeId(run.node));
+                let node = view.node(run.node);
                 let is_same_run = node.is_some_and(|node| node.incarnation == run.incarnation);
                 is_same_run && view.partition(*id).is_some()
             });
@@ -348,7 +351,7 @@ impl Elector {
         for ElectOwner { partition: id, .. } in returning {
             let preferred = view.partition(*id).and_then(Partition::preferred_owner);
             if let Some(node) = preferred.and_then(|node| view.node(node)) {
-                let run = Run { node: node.id.0, incarnation: node.incarnation };
+                let run = Run { node: node.id, incarnation: node.incarnation };
                 self.failed_replicas.remove(&(*id, run));
             }
         }
@@ -537,7 +540,7 @@ impl Elector {
                 && partition.can_go_on(live, false)
                 && propose(&mut self.proposed, id, expected_epoch, input)
             {
-                let run = Run { node: owner.0, incarnation: partition.incarnation };
+                let run = Run { node: owner, incarnation: partition.incarnation };
                 if self.failed_replicas.insert((id, run))
                     && !handover::has_drained(partition, input.view)
                 {

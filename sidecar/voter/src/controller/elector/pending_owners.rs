@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use palisade_sidecar_metadata::state::{Epoch, NodeId, PartitionId};
+use palisade_engine::Epoch;
+use palisade_engine::id::NodeId;
+use palisade_sidecar_metadata::state::PartitionId;
 
 use crate::controller::clock_reading::Reading;
 
@@ -87,7 +89,7 @@ mod tests {
     /// second in which the last one is overdue.
     fn overdue_after(busy_seconds: u32) -> u32 {
         let id = |index| PartitionId { stream: Uuid::nil(), index };
-        let epoch = Epoch::named(1, NodeId(1));
+        let epoch = Epoch::named(1, NodeId::of(1));
         let at = |seconds| Reading::at(Duration::from_secs(u64::from(seconds)));
         let mut owners = PendingOwners::default();
         (0..100).for_each(|index| owners.insert(id(index), epoch, at(0)));

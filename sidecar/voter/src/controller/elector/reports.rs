@@ -4,9 +4,9 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::collections::btree_map::{BTreeMap, Entry};
 
-use palisade_sidecar_metadata::state::{
-    ElectOwner, Epoch, NodeId, PartitionId, Reason, ReplicaFault, Won,
-};
+use palisade_engine::Epoch;
+use palisade_engine::id::NodeId;
+use palisade_sidecar_metadata::state::{ElectOwner, PartitionId, Reason, ReplicaFault, Won};
 
 use super::{Decisions, Elector, ElectorInput, propose};
 use crate::controller::lease_table::Run;
@@ -110,7 +110,7 @@ impl Elector {
             return;
         }
         self.failed_replicas.retain(|(id, run)| {
-            let node = NodeId(run.node);
+            let node = run.node;
             let is_being_replaced = self.proposed.contains_key(id)
                 || self.failed.contains_key(id)
                 || self.elections.contains_key(id)
@@ -182,7 +182,7 @@ impl Elector {
                     && input.view.copy_fault(other, *id).is_none_or(ReplicaFault::may_promise)
             };
             if partition.can_go_on(live, true) && propose(proposed, *id, *epoch, input) {
-                let run = Run { node: owner.0, incarnation: partition.incarnation };
+                let run = Run { node: owner, incarnation: partition.incarnation };
                 failed_replicas.insert((*id, run));
                 preferred_owners.postpone(*id, input.now);
                 let partition = *id;

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use palisade_sidecar_metadata::state::{NodeId, PartitionId};
+use palisade_engine::id::NodeId;
+use palisade_sidecar_metadata::state::PartitionId;
 
 use crate::controller::clock_reading::Reading;
 

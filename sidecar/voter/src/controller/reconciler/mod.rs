@@ -9,8 +9,9 @@ mod targets;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use palisade_engine::id::NodeId;
 use palisade_sidecar_metadata::state::{
-    Duty, Moved, Node, NodeId, PartitionId, ReplicaFault, SetChange, View,
+    Duty, Moved, Node, PartitionId, ReplicaFault, SetChange, View,
 };
 
 use self::arrivals::Arrivals;

@@ -14,9 +14,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use palisade_engine::id::{NodeId, StorageId};
 use palisade_sidecar_metadata::state::{
-    Duty, NodeId, OPEN_SETS_MAX, Partition, PartitionId, ReplicaFault, ReplicaSet, Replication,
-    SetStep, StorageId, Stream, View,
+    Duty, OPEN_SETS_MAX, Partition, PartitionId, ReplicaFault, ReplicaSet, Replication, SetStep,
+    Stream, View,
 };
 
 use super::arrivals::Arrivals;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use palisade_sidecar_metadata::state::{Location, NodeId, PartitionId, View};
+use palisade_engine::id::NodeId;
+use palisade_sidecar_metadata::state::{Location, PartitionId, View};
 
 use super::arrivals::Arrivals;
 use crate::controller::capacity::Capacity;

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use palisade_engine::id::NodeId;
 use palisade_sidecar_metadata::host::HashMap;
-use palisade_sidecar_metadata::state::NodeId;
 use tokio::time::Instant;
 
 /// The latest direct contact from each node.
@@ -47,9 +47,9 @@ mod tests {
         let last_seen = LastSeen::default();
         assert!(!last_seen.is_any_after(Instant::now()));
 
-        last_seen.note(NodeId(1), 4);
-        last_seen.note(NodeId(1), 5);
+        last_seen.note(NodeId::of(1), 4);
+        last_seen.note(NodeId::of(1), 5);
 
-        assert_eq!(last_seen.within(Duration::MAX), BTreeMap::from([(NodeId(1), 5)]));
+        assert_eq!(last_seen.within(Duration::MAX), BTreeMap::from([(NodeId::of(1), 5)]));
     }
 }

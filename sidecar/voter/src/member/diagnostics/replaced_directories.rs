@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use palisade_sidecar_metadata::state::{NodeId, Partition, ReplicaSet, View};
+use palisade_engine::id::NodeId;
+use palisade_sidecar_metadata::state::{Partition, ReplicaSet, View};
 use palisade_sidecar_metadata::status::Finding;
 
 /// The number of partitions that a finding lists by name.

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use palisade_sidecar_metadata::state::NodeId;
+use palisade_engine::id::NodeId;
 use palisade_sidecar_metadata::status::{DataLoad, LeaderLoad, MetadataLoad, PolicyShape};
 use tokio::time::Instant;
 

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use palisade_engine::id::NodeId;
 use palisade_sidecar_metadata::millis::millis;
-use palisade_sidecar_metadata::state::{Duty, Node, NodeId, View};
+use palisade_sidecar_metadata::state::{Duty, Node, View};
 use palisade_sidecar_metadata::wire::session::health::HealthReport;
 use tokio::time::Instant;
 

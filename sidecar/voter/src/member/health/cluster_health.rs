@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use palisade_sidecar_metadata::state::{
-    Duty, Epoch, Node, NodeId, Partition, PartitionId, Stream, View,
-};
+use palisade_engine::Epoch;
+use palisade_engine::id::NodeId;
+use palisade_sidecar_metadata::state::{Duty, Node, Partition, PartitionId, Stream, View};
 use palisade_sidecar_metadata::status::{
     PolicyShape, ReplicaCopy, ReplicaState, ReplicaStatus, Tolerance,
 };
@@ -112,7 +112,7 @@ impl ClusterHealth {
             for succession in &report.successions {
                 for &index in &succession.indexes {
                     let id = PartitionId { stream: succession.stream, index };
-                    view.assume_successor(id, Epoch(succession.epoch), incarnation);
+                    view.assume_successor(id, Epoch::from_packed(succession.epoch), incarnation);
                 }
             }
         }
@@ -121,10 +121,8 @@ impl ClusterHealth {
     fn note_probes(&mut self, report: &HealthReport) {
         self.has_faults |= !report.unreached_by.is_empty();
         for (node, is_reached) in &report.probes {
-            *self.failed_probes.entry(NodeId(*node)).or_default() +=
-                if *is_reached { -1 } else { 1 };
-            self.has_faults |=
-                !is_reached && self.view.node(NodeId(*node)).is_some_and(|it| !it.gone);
+            *self.failed_probes.entry(*node).or_default() += if *is_reached { -1 } else { 1 };
+            self.has_faults |= !is_reached && self.view.node(*node).is_some_and(|it| !it.gone);
         }
     }
 
@@ -202,7 +200,7 @@ impl ClusterHealth {
             let reports = self.reports.iter().chain(&self.restarted);
             for (_, report) in reports.filter(|it| !it.1.is_starting && !self.fails_probes(*it.0)) {
                 for (node, is_reached) in &report.probes {
-                    let (failed, all) = counts.entry(NodeId(*node)).or_default();
+                    let (failed, all) = counts.entry(*node).or_default();
                     *failed += u32::from(!is_reached || report.unreached_by.contains(node));
                     *all += 1;
                 }
@@ -230,7 +228,7 @@ impl ClusterHealth {
             owner.and_then(|it| self.reports.get(&it)).into_iter().flat_map(|it| &it.learners);
         let copies = learners.filter(|learner| learner.partition == id).filter_map(|learner| {
             let partition = format!("{}/{}", self.view.stream(id.stream)?.name, id.index);
-            let node = self.view.node_name(NodeId(learner.node));
+            let node = self.view.node_name(learner.node);
             Some(ReplicaCopy::new(partition, node, learner.copied_records, learner.total_records))
         });
         copies.collect()
@@ -239,11 +237,7 @@ impl ClusterHealth {
     /// Returns the pairs of running nodes whose first cannot reach the second.
     pub(super) fn broken_links(&self) -> impl Iterator<Item = (NodeId, NodeId)> {
         let links = self.reports.iter().chain(&self.restarted).flat_map(|(from, report)| {
-            report
-                .probes
-                .iter()
-                .filter(|(_, is_reached)| !**is_reached)
-                .map(|(to, _)| (*from, NodeId(*to)))
+            report.probes.iter().filter(|(_, is_reached)| !**is_reached).map(|(to, _)| (*from, *to))
         });
         links.filter(|(_, to)| self.has_started(*to))
     }
@@ -281,7 +275,7 @@ impl ClusterHealth {
     }
 
     fn peer_lag(&self, partition: &Partition, node: NodeId) -> Option<&PeerLag> {
-        self.reports.get(&partition.owner()?)?.lagging.iter().find(|peer| peer.node == node.0)
+        self.reports.get(&partition.owner()?)?.lagging.iter().find(|peer| peer.node == node)
     }
 
     fn lag(&self, id: PartitionId, partition: &Partition, node: NodeId) -> Option<&PartitionLag> {
@@ -339,18 +333,18 @@ impl ClusterHealth {
     pub(crate) fn out_of_sync(&self) -> OutOfSync {
         let mut out = OutOfSync::default();
         let faulty = self.view.nodes().filter(|node| self.state_of_all(node.id).is_some());
-        out.nodes.extend(faulty.map(|node| node.id.0));
+        out.nodes.extend(faulty.map(|node| node.id.get()));
         let mut single: Vec<_> =
-            self.view.failed_copies().map(|(node, id, _)| (node.0, id)).collect();
+            self.view.failed_copies().map(|(node, id, _)| (node.get(), id)).collect();
         for (owner, report) in &self.reports {
             let is_owned = |id| self.view.partition(id).and_then(Partition::owner) == Some(*owner);
             for peer in &report.lagging {
                 let lags =
                     peer.listed.iter().filter(|it| !is_starting(it) && is_owned(it.partition));
                 if peer.unlisted() > 0 && lags.clone().next().is_some() {
-                    out.followers.insert((peer.node, owner.0));
+                    out.followers.insert((peer.node.get(), owner.get()));
                 }
-                single.extend(lags.map(|lag| (peer.node, lag.partition)));
+                single.extend(lags.map(|lag| (peer.node.get(), lag.partition)));
             }
         }
         for (node, id) in single {
@@ -435,7 +429,7 @@ impl ClusterHealth {
 
     /// Returns whether a node has lasting lag that no fault of the whole node explains.
     pub(super) fn is_only_lagging(&self, peer: &PeerLag) -> bool {
-        let id = NodeId(peer.node);
+        let id = peer.node;
         let is_open = |node: &Node| !node.gone && node.opened == node.incarnation;
         peer.lag_ms >= LASTING_LAG_MS
             && self.view.node(id).is_some_and(is_open)

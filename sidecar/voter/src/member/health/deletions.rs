@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use palisade_sidecar_metadata::state::{NodeId, OperationId};
+use palisade_engine::id::NodeId;
+use palisade_sidecar_metadata::state::OperationId;
 use palisade_sidecar_metadata::wire::session::health::{HealthReport, ORDERED_DELETIONS_MAX};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
@@ -186,10 +187,10 @@ mod tests {
         let stream = Uuid::from_u128(7);
         let mut deletion = Deletion::default();
         deletion.streams.push(stream);
-        deletion.holders.insert(NodeId(1));
+        deletion.holders.insert(NodeId::of(1));
         let deletions = AwaitedDeletions::default();
         let answer = |node, deleted| {
-            deletions.answer(NodeId(node), &HealthReport { deleted, ..HealthReport::default() })
+            deletions.answer(NodeId::of(node), &HealthReport { deleted, ..HealthReport::default() })
         };
 
         let awaited = deletions.add(deletion);

@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use palisade_sidecar_metadata::state::{NodeId, PartitionId, ReplicaFault, View};
+use palisade_engine::id::NodeId;
+use palisade_sidecar_metadata::state::{PartitionId, ReplicaFault, View};
 use tokio::time::Instant;
 
 use super::outages::STABLE_AFTER;
@@ -72,7 +73,7 @@ mod tests {
 
     #[test]
     fn fault_adds_up_across_a_short_return_and_is_forgotten_after_a_long_one() {
-        let fault = Fault::Impaired(NodeId(1));
+        let fault = Fault::Impaired(NodeId::of(1));
         let began = Instant::now();
         let at = |seconds| began + Duration::from_secs(seconds);
         let mut times = FaultTimes::default();

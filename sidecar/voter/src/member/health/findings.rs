@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use palisade_engine::id::NodeId;
 use palisade_sidecar_metadata::millis::millis;
-use palisade_sidecar_metadata::state::{Duty, Node, NodeId, Reason, View};
+use palisade_sidecar_metadata::state::{Duty, Node, Reason, View};
 use palisade_sidecar_metadata::status::{Finding, ReplicaState};
 use palisade_sidecar_metadata::wire::session::health::CLOCKS_AGREE_WITHIN;
 
@@ -146,7 +147,7 @@ fn check_links(health: &ClusterHealth) -> Option<Finding> {
 }
 
 fn check_lag(health: &ClusterHealth) -> Vec<Finding> {
-    let mut by_node: BTreeMap<u32, (u64, u64, u64)> = BTreeMap::new();
+    let mut by_node: BTreeMap<NodeId, (u64, u64, u64)> = BTreeMap::new();
     for peer in health.peer_lags().filter(|peer| health.is_only_lagging(peer)) {
         let (replicas, records, lag_ms) = by_node.entry(peer.node).or_default();
         *replicas = replicas.saturating_add(peer.replicas);
@@ -157,7 +158,7 @@ fn check_lag(health: &ClusterHealth) -> Vec<Finding> {
         let what = format!(
             "replicas on node {} that are not in sync: {replicas}, by up to {} s and at least \
              {records} records in all",
-            health.view().node_name(NodeId(node)),
+            health.view().node_name(node),
             lag_ms / 1000,
         );
         let advice = "stop no other node until they have caught up; if the lag does not shrink, \

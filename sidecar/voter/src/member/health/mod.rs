@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use palisade_engine::id::NodeId;
 use tokio::time::Instant;
 
 pub(crate) use self::board::HealthBoard;
@@ -28,7 +29,7 @@ pub use self::cluster_health::ClusterHealth;
 pub(crate) use self::fault_times::{Fault, FaultTimes, offline_replicas};
 pub(crate) use self::outages::Outage;
 use palisade_sidecar_metadata::millis::millis;
-use palisade_sidecar_metadata::state::{Duty, NodeId, View};
+use palisade_sidecar_metadata::state::{Duty, View};
 use palisade_sidecar_metadata::status::Finding;
 use palisade_sidecar_metadata::wire::hello::Hello;
 use palisade_sidecar_metadata::wire::session::health::{HealthAnswer, HealthReport};
@@ -53,7 +54,7 @@ impl MetadataRole {
         voter.health_reports.expect_reports(&view);
         voter.health_reports.sample_outages(&view);
         let mut deleted = Vec::new();
-        if let Some(node) = hello.node.and_then(|node| view.node(NodeId(node))) {
+        if let Some(node) = hello.node.and_then(|node| view.node(node)) {
             let incarnation = hello.incarnation;
             let at = Instant::now();
             let received = Received { report, incarnation, wall_ms, at, is_closed: false };

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use palisade_sidecar_metadata::state::NodeId;
+use palisade_engine::id::NodeId;
 use tokio::time::Instant;
 
 /// A node's outage ends when it has been in service for this long.
@@ -104,7 +104,7 @@ mod tests {
 
     #[test]
     fn outage_outlasts_short_returns_and_ends_once_the_node_is_stable() {
-        let node = NodeId(1);
+        let node = NodeId::of(1);
         let began = Instant::now();
         let at = |seconds| began + Duration::from_secs(seconds);
         let mut outages = Outages::default();

@@ -3,7 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use palisade_sidecar_metadata::state::{Duty, NodeId, View};
+use palisade_engine::id::NodeId;
+use palisade_sidecar_metadata::state::{Duty, View};
 use palisade_sidecar_metadata::status::Finding;
 use palisade_sidecar_metadata::wire::routes::OutOfSync;
 

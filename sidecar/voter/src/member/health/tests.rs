@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use palisade_engine::Epoch;
+use palisade_engine::id::{NodeId, StorageId};
 use palisade_sidecar_metadata::state::{
-    Command, CopiesTold, CreateStream, DirectoryHistory, Epoch, NodeId, OperationId, Outcome,
-    PartitionId, Policy, Proposal, Refusal, RegisterNode, StorageId, StreamKind, StreamSettings,
-    View, Won,
+    Command, CopiesTold, CreateStream, DirectoryHistory, OperationId, Outcome, PartitionId, Policy,
+    Proposal, Refusal, RegisterNode, StreamKind, StreamSettings, View, Won,
 };
 use palisade_sidecar_metadata::status::ReplicaState;
 use palisade_sidecar_metadata::wire::session::MetadataPoint;
@@ -26,10 +27,10 @@ fn apply(view: &mut View, command: Command) {
 
 fn registration(node: NodeId, rack: &str) -> RegisterNode {
     RegisterNode {
-        name: format!("n{}", node.0),
+        name: format!("n{}", node.get()),
         rack: rack.to_owned(),
         incarnation: 1,
-        storage: StorageId(Uuid::from_u128(node.0.into())),
+        storage: StorageId(node.get().into()),
         data_address: ADDRESS.to_owned(),
         admin_address: "127.0.0.1:2".to_owned(),
         known_as: None,
@@ -37,7 +38,7 @@ fn registration(node: NodeId, rack: &str) -> RegisterNode {
 }
 
 fn add_node(view: &mut View, rack: &str) {
-    let node = NodeId(u32::try_from(view.nodes().count()).unwrap() + 1);
+    let node = NodeId::of(u32::try_from(view.nodes().count()).unwrap() + 1);
     apply(view, Command::RegisterNode(registration(node, rack)));
     let opened = CopiesTold { node, incarnation: 1, failed: Vec::new(), well: Vec::new() };
     apply(view, Command::NoteCopies(vec![opened]));
@@ -47,7 +48,7 @@ fn add_node(view: &mut View, rack: &str) {
 /// n1 owns.
 fn cluster(racks: &[&str], partitions: u32) -> (View, PartitionId) {
     let mut view = View::default();
-    let voters = vec![("v1".to_owned(), StorageId(Uuid::from_u128(99)))];
+    let voters = vec![("v1".to_owned(), StorageId(99))];
     apply(&mut view, Command::FormCluster { cluster: Uuid::from_u128(99), voters });
     racks.iter().for_each(|rack| add_node(&mut view, rack));
     let create = CreateStream {
@@ -61,7 +62,7 @@ fn cluster(racks: &[&str], partitions: u32) -> (View, PartitionId) {
     };
     apply(&mut view, Command::CreateStream(create));
     let partition = view.partitions().next().unwrap().0;
-    let epoch = Epoch::named(1, NodeId(1));
+    let epoch = Epoch::named(1, NodeId::of(1));
     let evidence = "told".to_owned();
     let won = Won { partition, epoch, incarnation: 1, start: None, evidence };
     apply(&mut view, Command::RecordOwners(vec![won]));
@@ -77,7 +78,7 @@ fn reported(change: impl FnOnce(&mut Vec<HealthReport>, PartitionId)) -> Cluster
     change(&mut reports, id);
     let mut health = ClusterHealth::new(Arc::new(view));
     for (node, report) in (1..).zip(reports) {
-        health.note_report(NodeId(node), Arc::new(report));
+        health.note_report(NodeId::of(node), Arc::new(report));
     }
     health
 }
@@ -85,7 +86,7 @@ fn reported(change: impl FnOnce(&mut Vec<HealthReport>, PartitionId)) -> Cluster
 /// Builds the owner's report that n3 is behind.
 fn behind(partition: PartitionId, lag_ms: u64) -> PeerLag {
     let lag = PartitionLag { partition, is_reached: true, lag_records: Some(70), lag_ms };
-    PeerLag { node: 3, replicas: 1, lag_records: 70, lag_ms, listed: vec![lag] }
+    PeerLag { node: NodeId::of(3), replicas: 1, lag_records: 70, lag_ms, listed: vec![lag] }
 }
 
 fn states(health: &ClusterHealth) -> Vec<ReplicaState> {
@@ -163,7 +164,7 @@ fn can_stop_refuses_when_it_cannot_know() {
 fn node_whose_reports_have_stopped_is_a_finding() {
     let mut health = reported(|reports, _| reports.truncate(2));
 
-    health.note_unreported(NodeId(3));
+    health.note_unreported(NodeId::of(3));
 
     assert_eq!(codes(&health), ["node_unreported"]);
 }
@@ -179,7 +180,7 @@ fn waiting_node_is_a_finding_that_names_the_remedy() {
     add_node(&mut view, "");
     let mut health = ClusterHealth::new(Arc::new(view));
 
-    health.note_unreported(NodeId(4));
+    health.note_unreported(NodeId::of(4));
 
     assert_eq!(codes(&health), ["node_waiting"]);
     assert!(examine(&health)[0].advice.contains("palisade node admit n4"));
@@ -189,7 +190,7 @@ fn waiting_node_is_a_finding_that_names_the_remedy() {
 fn gone_node_and_its_partitions_are_findings() {
     let (mut view, _) = cluster(&[""; 3], 12);
 
-    apply(&mut view, Command::NodeGone { node: NodeId(3), incarnation: 1 });
+    apply(&mut view, Command::NodeGone { node: NodeId::of(3), incarnation: 1 });
 
     let health = ClusterHealth::new(Arc::new(view));
     assert_eq!(codes(&health), ["node_gone", "under_replicated"]);
@@ -199,12 +200,12 @@ fn gone_node_and_its_partitions_are_findings() {
 #[test]
 fn accepted_loss_is_a_finding() {
     let (mut view, partition) = cluster(&[""; 3], 1);
-    for node in [1, 2].map(NodeId) {
+    for node in [1, 2].map(NodeId::of) {
         apply(&mut view, Command::NodeGone { node, incarnation: 1 });
     }
     let expected_epoch = view.partition(partition).unwrap().epoch;
 
-    apply(&mut view, Command::AcceptLoss { partition, expected_epoch, replica: NodeId(3) });
+    apply(&mut view, Command::AcceptLoss { partition, expected_epoch, replica: NodeId::of(3) });
 
     assert!(codes(&ClusterHealth::new(Arc::new(view))).contains(&"loss_accepted".to_owned()));
 }
@@ -232,7 +233,7 @@ async fn node_that_has_never_reported_is_silent_since_its_registration() {
     let (mut view, _) = cluster(&["", "", ""], 1);
     let board = HealthBoard::default();
 
-    for node in [4, 5].map(NodeId) {
+    for node in [4, 5].map(NodeId::of) {
         let register = registration(node, "");
         let history = DirectoryHistory::new(register.storage, 1);
         let command = Command::StartNode { node: register, history, host: Some(String::new()) };

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use palisade_sidecar_metadata::state::{NodeId, Partition, PartitionId, Stream, View};
+use palisade_engine::id::NodeId;
+use palisade_sidecar_metadata::state::{Partition, PartitionId, Stream, View};
 use palisade_sidecar_metadata::status::Tolerance;
 use palisade_sidecar_metadata::wire::routes::OutOfSync;
 
@@ -41,11 +42,13 @@ impl<'v> Calculator<'v> {
         let mut nodes = BTreeSet::new();
         for (index, partition) in (0..).zip(&stream.partitions) {
             let key = (stream.uuid.as_u128(), index);
-            let owner = partition.owner().map(|it| it.0);
+            let owner = partition.owner().map(NodeId::get);
             // A member that a fallback has left out is in the target.
             let learners = partition.joining.iter().flat_map(|(set, _)| set);
             for member @ (node, _) in partition.descriptor.replica_set.iter().chain(learners) {
-                if !self.view.is_present(*member) || self.out_of_sync.contains(node.0, key, owner) {
+                if !self.view.is_present(*member)
+                    || self.out_of_sync.contains(node.get(), key, owner)
+                {
                     nodes.insert(*node);
                 }
             }
@@ -62,14 +65,14 @@ impl<'v> Calculator<'v> {
     ) -> [usize; 3] {
         let view = self.view;
         let key = (id.stream.as_u128(), id.index);
-        let owner = partition.owner().map(|it| it.0);
+        let owner = partition.owner().map(NodeId::get);
         let own = (&partition.descriptor.replica_set, view.replicas_needed(id, stream, partition));
         let previous = partition.previous_sets().map(|(set, ack_quorum)| {
             (set, (set.len() + 1).saturating_sub(usize::from(*ack_quorum)))
         });
         least(previous.chain([own]).map(|(set, needed)| {
             let present = set.iter().filter(|it| view.is_present(**it)).map(|it| it.0);
-            let in_sync = present.filter(|it| !self.out_of_sync.contains(it.0, key, owner));
+            let in_sync = present.filter(|it| !self.out_of_sync.contains(it.get(), key, owner));
             *self.known.entry((in_sync.collect(), needed)).or_insert_with_key(|(nodes, _)| {
                 std::array::from_fn(|kind| {
                     survived(nodes.iter().map(|it| domains(view, *it)[kind]), needed)

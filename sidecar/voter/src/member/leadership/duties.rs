@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use openraft::ServerState;
 use openraft::error::{InitializeError, RaftError};
+use palisade_engine::id::StorageId;
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::state::{
-    ADMISSION, CANARY_INTERVAL, Command, MANUAL, NEWEST_LAYOUT, OperationId, Proposal, StorageId,
+    ADMISSION, CANARY_INTERVAL, Command, MANUAL, NEWEST_LAYOUT, OperationId, Proposal,
 };
 use palisade_sidecar_metadata::status::Answer;
 use tokio::time::{Instant, sleep};

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use futures_util::future::join_all;
-use palisade_sidecar_metadata::state::NodeId;
+use palisade_engine::id::NodeId;
 use palisade_sidecar_metadata::wire::probe::PADDING_BYTES;
 use tokio::time::sleep;
 

@@ -50,7 +50,7 @@ impl Liveness<'_> {
 
 #[cfg(test)]
 mod tests {
-    use palisade_sidecar_metadata::state::StorageId;
+    use palisade_engine::id::StorageId;
     use uuid::Uuid;
 
     use super::*;
@@ -65,7 +65,7 @@ mod tests {
     }
 
     fn pong(cluster: Option<Uuid>) -> Pong {
-        let storage = StorageId(Uuid::nil());
+        let storage = StorageId(0);
         Pong {
             report: PeerReport::default(),
             account: PingDetails::default(),

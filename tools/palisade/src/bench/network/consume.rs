@@ -40,7 +40,7 @@ pub(in crate::bench) fn run(args: &ConsumeArgs, json: bool) -> anyhow::Result<Ou
     let scratch = Scratch::new(common, cluster.local_bytes(filled_bytes.saturating_mul(2)))?;
     let host = Host::of(scratch.path());
     let cluster = Cluster::open(cluster, common, &scratch, None)?;
-    cluster.fill(&batch.into(), batches)?;
+    cluster.fill(&batch, batches)?;
 
     let whole = Span { from: Offset::ZERO, end: Offset(batches * read.batch) };
     let spans = split(whole, read.batch, common.depth.div_ceil(cluster.partitions).into());

@@ -40,9 +40,8 @@ pub(in crate::bench) fn run(args: &ProduceArgs, json: bool) -> anyhow::Result<Ou
     };
     let mut ring = raw.raw.then(raw_side).transpose()?.map(|it| it.paced(pace_of(write, 0, 1)));
     let cluster = Cluster::open(cluster, common, &scratch, Some(write.keep))?;
-    cluster.fill(&make_batch(1, 1)?.into(), 1)?;
+    cluster.fill(&make_batch(1, 1)?, 1)?;
 
-    let batch = RecordBatch::from(batch);
     let rounds = raw.rounds();
     let recorders: Vec<_> = (0..common.threads).map(|_| Recorder::new()).collect();
     let mut meter =

@@ -17,12 +17,7 @@ pub(super) struct Fingerprint {
 
 impl Fingerprint {
     pub(super) fn of_input(sequence: u64, batch: &RecordBatch) -> Result<Fingerprint, BatchError> {
-        let decoded = palisade_engine::RecordBatch::decode(
-            batch.encoding(),
-            batch.payload().clone(),
-            batch.records(),
-            batch.payload_crc(),
-        )?;
+        let decoded = batch.clone().decompressed()?;
         Ok(Fingerprint::of(sequence, decoded.iter()?))
     }
 

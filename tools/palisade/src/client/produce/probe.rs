@@ -67,7 +67,7 @@ impl Probe {
 
     /// Returns whether the stream refuses records without a key, as a compacted one does.
     pub(super) async fn needs_keys(&self) -> Result<bool, ClientError> {
-        let mut keyless = RecordBatch::builder(0);
+        let mut keyless = RecordBatch::builder();
         keyless.push(b"")?;
         match self.send(keyless.finish(), None).await {
             Ok(_) | Err(ClientError::Data(DataError::OffsetMismatch { .. })) => Ok(false),
@@ -80,7 +80,7 @@ impl Probe {
     fn filler(&self, records: u32) -> Result<RecordBatch, ClientError> {
         let empty = Record::new(b"");
         let record = if self.has_keys { empty.with_key(b"") } else { empty };
-        let mut batch = RecordBatch::builder(0);
+        let mut batch = RecordBatch::builder();
         (0..records).try_for_each(|_| batch.push_record(&record))?;
         Ok(batch.finish())
     }

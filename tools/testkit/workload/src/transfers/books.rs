@@ -60,7 +60,7 @@ impl Books {
         contents: &[Content],
     ) -> Result<u64, ClientError> {
         let width = if number.is_multiple_of(8) { LARGE_RECORD_BYTES } else { 0 };
-        let mut batch = RecordBatch::builder(0);
+        let mut batch = RecordBatch::builder();
         for content in contents {
             let text = text_of(number, *content);
             match content {

@@ -9,7 +9,7 @@ fn gracefully_stopping_owner_is_replaced_at_once_and_not_reelected() {
     let epoch = cluster.partition(0).epoch;
 
     // The node's connection is still open.
-    let run = Run { node: old, incarnation: 1 };
+    let run = Run { node: NodeId::of(old), incarnation: 1 };
     cluster.elector.tell(run, cluster.id(0), epoch, EpochEvent::Released);
     let elect = cluster.look().elect;
     assert_eq!((elect.len(), &elect[0].reason), (1, &Reason::OwnerGone));
@@ -29,12 +29,17 @@ fn a_drained_node_hands_over_once_it_has_released() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
     let old = cluster.owner(0).unwrap();
     let duty = Duty::Drained;
-    cluster.apply(Command::SetDuty { node: NodeId(old), duty, expected_version: None });
+    cluster.apply(Command::SetDuty { node: NodeId::of(old), duty, expected_version: None });
 
     assert_eq!(cluster.look().elect.len(), 1);
     assert!(cluster.look().ask.is_empty(), "a promise would abort the appends in flight");
-    let run = Run { node: old, incarnation: 1 };
-    cluster.elector.tell(run, cluster.id(0), Epoch::named(1, NodeId(old)), EpochEvent::Released);
+    let run = Run { node: NodeId::of(old), incarnation: 1 };
+    cluster.elector.tell(
+        run,
+        cluster.id(0),
+        Epoch::named(1, NodeId::of(old)),
+        EpochEvent::Released,
+    );
     assert_eq!(cluster.look().ask.len(), 3);
     (1..=3).for_each(|node| cluster.promise(node, 0, (1, 3)));
     cluster.look();
@@ -48,7 +53,7 @@ fn a_drained_node_hands_over_once_it_has_released() {
 fn drained_node_keeps_a_partition_without_a_better_candidate() {
     let drain = |cluster: &mut Cluster, node| {
         let duty = Duty::Drained;
-        cluster.apply(Command::SetDuty { node: NodeId(node), duty, expected_version: None });
+        cluster.apply(Command::SetDuty { node: NodeId::of(node), duty, expected_version: None });
     };
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
     (1..=3).for_each(|node| drain(&mut cluster, node));
@@ -62,7 +67,7 @@ fn drained_node_keeps_a_partition_without_a_better_candidate() {
     let away = 1 + old % 3;
     let failed = 1 + (old + 1) % 3;
     cluster.lose(away);
-    let run = Run { node: failed, incarnation: 1 };
+    let run = Run { node: NodeId::of(failed), incarnation: 1 };
     cluster.elector.tell(run, id, epoch, EpochEvent::Failed);
     drain(&mut cluster, old);
     assert_eq!(cluster.look(), Decisions::default());
@@ -79,14 +84,14 @@ fn replica_that_cannot_promise_causes_no_election_loop_in_a_drain() {
     let unable = 1 + (old + 1) % 3;
     for node in [old, drained] {
         let duty = Duty::Drained;
-        cluster.apply(Command::SetDuty { node: NodeId(node), duty, expected_version: None });
+        cluster.apply(Command::SetDuty { node: NodeId::of(node), duty, expected_version: None });
     }
     assert_eq!(cluster.look().elect.len(), 1, "the third one serves");
     cluster.look();
     cluster.pass(1001);
     cluster.look();
     let id = cluster.id(0);
-    let run = Run { node: unable, incarnation: 1 };
+    let run = Run { node: NodeId::of(unable), incarnation: 1 };
     let now = cluster.now;
     cluster.elector.answer(run, id, 2, Promise::Unable, now);
     [old, drained].iter().for_each(|node| cluster.promise(*node, 0, (1, 3)));
@@ -111,12 +116,12 @@ fn slow_replica_gets_one_more_try_when_the_others_are_drained() {
         cluster.pass(60_000);
         cluster.owner(0).unwrap()
     };
-    let run = Run { node: cluster.owner(0).unwrap(), incarnation: 1 };
+    let run = Run { node: NodeId::of(cluster.owner(0).unwrap()), incarnation: 1 };
     cluster.elector.tell(run, cluster.id(0), cluster.partition(0).epoch, EpochEvent::Fenced);
     let late = elect(&mut cluster, false);
     assert_ne!(elect(&mut cluster, true), late);
 
-    for node in (1..=3).filter(|node| *node != late).map(NodeId) {
+    for node in (1..=3).filter(|node| *node != late).map(NodeId::of) {
         cluster.apply(Command::SetDuty { node, duty: Duty::Drained, expected_version: None });
     }
 

@@ -17,7 +17,7 @@ fn history(cluster: &Cluster) -> Vec<Epoch> {
 fn after_ballots(last: usize) -> Cluster {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::SelfElect);
     let id = cluster.id(0);
-    let run = Run { node: 2, incarnation: 1 };
+    let run = Run { node: NodeId::of(2), incarnation: 1 };
     cluster.elector.tell_self_elected(id, (1..=last).map(ballot));
     cluster.elector.tell(run, id, ballot(last), EpochEvent::Ready);
     assert!(cluster.look().unseen.is_empty(), "the serving owner is recorded first");

@@ -7,15 +7,15 @@ fn isolated_owner_is_replaced_without_its_promise() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
     let id = cluster.id(0);
     let old = cluster.owner(0).unwrap();
-    let run = Run { node: old, incarnation: 1 };
+    let run = Run { node: NodeId::of(old), incarnation: 1 };
     let others: Vec<u32> = (1..=3).filter(|node| *node != old).collect();
 
-    cluster.elector.tell(run, id, Epoch::named(1, NodeId(old)), EpochEvent::CutOff);
+    cluster.elector.tell(run, id, Epoch::named(1, NodeId::of(old)), EpochEvent::CutOff);
     assert_eq!(cluster.look(), Decisions::default(), "it may be about to reach them again");
     cluster.pass(501);
     assert_eq!(cluster.look().elect.len(), 1);
     // The old owner is not asked, because the others could not fetch records that only it has.
-    let asked: Vec<_> = cluster.look().ask.into_keys().map(|node| node.0).collect();
+    let asked: Vec<_> = cluster.look().ask.into_keys().map(NodeId::get).collect();
     assert_eq!(asked, others);
     others.iter().for_each(|node| cluster.promise(*node, 0, (1, 3)));
     cluster.look();
@@ -28,10 +28,10 @@ fn isolated_owner_stays_while_the_others_cannot_continue() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
     let id = cluster.id(0);
     let old = cluster.owner(0).unwrap();
-    let run = Run { node: old, incarnation: 1 };
-    let epoch = Epoch::named(1, NodeId(old));
+    let run = Run { node: NodeId::of(old), incarnation: 1 };
+    let epoch = Epoch::named(1, NodeId::of(old));
     let gone = 1 + old % 3;
-    cluster.elector.disconnect(Run { node: gone, incarnation: 1 }, cluster.now);
+    cluster.elector.disconnect(Run { node: NodeId::of(gone), incarnation: 1 }, cluster.now);
 
     cluster.elector.tell(run, id, epoch, EpochEvent::CutOff);
     cluster.look();
@@ -52,15 +52,20 @@ fn isolated_owner_is_asked_once_the_others_cannot_promise() {
     let id = cluster.id(0);
     let old = cluster.owner(0).unwrap();
     let run = |node| Run { node, incarnation: 1 };
-    cluster.elector.tell(run(old), id, Epoch::named(1, NodeId(old)), EpochEvent::CutOff);
+    cluster.elector.tell(
+        run(NodeId::of(old)),
+        id,
+        Epoch::named(1, NodeId::of(old)),
+        EpochEvent::CutOff,
+    );
     cluster.look();
     cluster.pass(501);
     cluster.look();
     cluster.look();
 
-    cluster.elector.answer(run(1 + old % 3), id, 2, Promise::Unable, cluster.now);
+    cluster.elector.answer(run(NodeId::of(1 + old % 3)), id, 2, Promise::Unable, cluster.now);
 
-    assert!(cluster.look().ask.contains_key(&NodeId(old)));
+    assert!(cluster.look().ask.contains_key(&NodeId::of(old)));
 }
 
 #[test]
@@ -69,8 +74,8 @@ fn where_no_node_reaches_another_every_owner_stays() {
     for index in 0..3 {
         let id = cluster.id(index);
         let owner = cluster.owner(index).unwrap();
-        let run = Run { node: owner, incarnation: 1 };
-        cluster.elector.tell(run, id, Epoch::named(1, NodeId(owner)), EpochEvent::CutOff);
+        let run = Run { node: NodeId::of(owner), incarnation: 1 };
+        cluster.elector.tell(run, id, Epoch::named(1, NodeId::of(owner)), EpochEvent::CutOff);
     }
 
     cluster.look();
@@ -88,8 +93,8 @@ fn partition_does_not_return_at_once_to_an_owner_that_was_isolated() {
     cluster.pass(60_001);
     let id = cluster.id(0);
     let old = cluster.owner(0).unwrap();
-    let run = Run { node: old, incarnation: 1 };
-    cluster.elector.tell(run, id, Epoch::named(1, NodeId(old)), EpochEvent::CutOff);
+    let run = Run { node: NodeId::of(old), incarnation: 1 };
+    cluster.elector.tell(run, id, Epoch::named(1, NodeId::of(old)), EpochEvent::CutOff);
     cluster.look();
     cluster.pass(501);
     cluster.look();
@@ -124,18 +129,18 @@ fn node_that_misses_only_the_isolated_owner_can_replace_it() {
     let Done::StreamCreated { stream } = created else { panic!("{created:?}") };
     let first = std::mem::replace(&mut cluster.stream, stream);
     for (node, ids) in cluster.look().ask {
-        ids.iter().for_each(|id| cluster.promise(node.0, id.index, (0, 0)));
+        ids.iter().for_each(|id| cluster.promise(node.get(), id.index, (0, 0)));
     }
     assert_eq!(cluster.look().record.len(), 3);
     let mut tell = |id, owner| {
         let run = Run { node: owner, incarnation: 1 };
-        cluster.elector.tell(run, id, Epoch::named(1, NodeId(owner)), EpochEvent::CutOff);
+        cluster.elector.tell(run, id, Epoch::named(1, owner), EpochEvent::CutOff);
     };
-    tell(id, old);
+    tell(id, NodeId::of(old));
     for index in 0..3 {
         let all = PartitionId { stream, index };
         let owner = cluster.view.partition(all).unwrap().owner().unwrap();
-        tell(all, owner.0);
+        tell(all, owner);
     }
     cluster.stream = first;
 
@@ -153,10 +158,10 @@ fn a_successor_that_a_member_refuses_before_it_is_recorded_gets_a_new_term() {
         let mut cluster = Cluster::new(3, 3, 2, 1, Policy::SelfElect);
         let id = cluster.id(0);
         let node = 1 + cluster.owner(0).unwrap() % 3;
-        let epoch = Epoch(Epoch::named(1, NodeId(node)).0 | 1 << 24);
+        let epoch = Epoch::from_packed(Epoch::named(1, NodeId::of(node)).packed() | 1 << 24);
 
         for event in told {
-            cluster.elector.tell(Run { node, incarnation: 1 }, id, epoch, *event);
+            cluster.elector.tell(Run { node: NodeId::of(node), incarnation: 1 }, id, epoch, *event);
         }
         cluster.look();
         cluster.look();

@@ -1,5 +1,6 @@
 //! Tests the elector with scripted and random sequences of node events and answers.
 
+use palisade_engine::Offset;
 use palisade_sidecar_metadata::state::{
     AlterStream, Command, CreateStream, Done, OperationId, Outcome, Proposal, Recovery,
     RegisterNode, StreamKind, StreamSettings,
@@ -47,7 +48,7 @@ impl Cluster {
             owners_begin: true,
             conditions: Conditions::default(),
         };
-        let voters = vec![("v1".to_owned(), StorageId(Uuid::from_u128(99)))];
+        let voters = vec![("v1".to_owned(), StorageId(99))];
         cluster.apply(Command::FormCluster { cluster: Uuid::from_u128(7), voters });
         let key = "owners.return".to_owned();
         let value = "never".to_owned();
@@ -67,7 +68,7 @@ impl Cluster {
         let Done::StreamCreated { stream } = created else { panic!("{created:?}") };
         cluster.stream = stream;
         for (node, ids) in cluster.look().ask {
-            ids.iter().for_each(|id| cluster.promise(node.0, id.index, (0, 0)));
+            ids.iter().for_each(|id| cluster.promise(node.get(), id.index, (0, 0)));
         }
         assert_eq!(cluster.look().record.len(), partitions as usize, "each has its first owner");
         // This pass tells every node about its replicas.
@@ -85,7 +86,7 @@ impl Cluster {
             admin_address: "127.0.0.1:2".into(),
             known_as: None,
         }));
-        self.elector.connect(Run { node, incarnation }, self.now);
+        self.elector.connect(Run { node: NodeId::of(node), incarnation }, self.now);
     }
 
     fn apply(&mut self, command: Command) -> Done {
@@ -122,8 +123,8 @@ impl Cluster {
             self.apply(Command::AdoptTerms(decisions.adopt.clone()));
         }
         for won in record.iter().filter(|_| self.owners_begin) {
-            let node = won.epoch.node().unwrap().0;
-            let run = Run { node, incarnation: won.incarnation };
+            let node = won.epoch.node().unwrap().get();
+            let run = Run { node: NodeId::of(node), incarnation: won.incarnation };
             self.elector.tell(run, won.partition, won.epoch, EpochEvent::Ready);
         }
         if !settle.is_empty() {
@@ -141,25 +142,31 @@ impl Cluster {
     }
 
     fn owner(&self, index: u32) -> Option<u32> {
-        self.partition(index).owner().map(|node| node.0)
+        self.partition(index).owner().map(NodeId::get)
     }
 
     fn promise(&mut self, node: u32, index: u32, last: (u32, u64)) {
         let term = self.partition(index).descriptor.term;
-        let last = LogPoint { epoch: Epoch::promise_of(last.0), end: last.1 };
+        let last = LogPoint { epoch: Epoch::promise_of(last.0), end: Offset(last.1) };
         let promise = Promise::Given { storage: storage(node), last };
-        let incarnation = self.view.node(NodeId(node)).unwrap().incarnation;
-        self.elector.answer(Run { node, incarnation }, self.id(index), term, promise, self.now);
+        let incarnation = self.view.node(NodeId::of(node)).unwrap().incarnation;
+        self.elector.answer(
+            Run { node: NodeId::of(node), incarnation },
+            self.id(index),
+            term,
+            promise,
+            self.now,
+        );
     }
 
     fn lose(&mut self, node: u32) {
-        self.elector.disconnect(Run { node, incarnation: 1 }, self.now);
+        self.elector.disconnect(Run { node: NodeId::of(node), incarnation: 1 }, self.now);
         self.pass(101);
     }
 }
 
 fn storage(node: u32) -> StorageId {
-    StorageId(Uuid::from_u128(node.into()))
+    StorageId(node.into())
 }
 
 #[test]
@@ -196,11 +203,11 @@ fn newly_connected_node_is_told_about_its_replicas() {
     let mut cluster = Cluster::new(3, 3, 2, 4, Policy::ServeSettled);
     let late = 1 + cluster.owner(0).unwrap() % 3;
 
-    cluster.elector.connect(Run { node: late, incarnation: 1 }, cluster.now);
+    cluster.elector.connect(Run { node: NodeId::of(late), incarnation: 1 }, cluster.now);
     let asked = cluster.look().ask;
 
-    assert!(asked.keys().eq([&NodeId(late)]));
-    assert_eq!(asked[&NodeId(late)].len() + cluster.view.owned_count(NodeId(late)), 4);
+    assert!(asked.keys().eq([&NodeId::of(late)]));
+    assert_eq!(asked[&NodeId::of(late)].len() + cluster.view.owned_count(NodeId::of(late)), 4);
     assert_eq!(cluster.look(), Decisions::default());
 }
 
@@ -214,15 +221,15 @@ fn a_closed_connection_leads_to_the_owner_with_the_highest_log() {
     cluster.lose(old);
     assert_eq!(cluster.look().elect.len(), 1);
     let asked = cluster.look().ask;
-    assert!(asked.keys().map(|node| node.0).eq(others.iter().copied()), "{asked:?}");
+    assert!(asked.keys().map(NodeId::get).eq(others.iter().copied()), "{asked:?}");
     cluster.promise(others[0], 0, (1, 7));
     assert!(cluster.look().record.is_empty(), "one promise of three does not seal");
     cluster.promise(others[1], 0, (1, 9));
     cluster.look();
 
     let partition = cluster.partition(0);
-    assert_eq!(partition.owner(), Some(NodeId(others[1])));
-    assert_eq!(partition.start.map(|start| start.end), Some(9));
+    assert_eq!(partition.owner(), Some(NodeId::of(others[1])));
+    assert_eq!(partition.start.map(|start| start.end.0), Some(9));
     let last = partition.history.back().unwrap();
     assert_eq!(last.reason, Reason::OwnerGone);
     assert!(last.evidence.contains("9@1.0.0"), "{}", last.evidence);
@@ -241,9 +248,9 @@ fn requests_back_off_for_a_silent_node_but_not_for_one_that_cannot_promise() {
 
     for _ in 0..600 {
         for node in cluster.look().ask.into_keys() {
-            *asked.entry(node.0).or_default() += 1;
-            if node.0 == unable {
-                let run = Run { node: unable, incarnation: 1 };
+            *asked.entry(node.get()).or_default() += 1;
+            if node.get() == unable {
+                let run = Run { node: NodeId::of(unable), incarnation: 1 };
                 let term = 2;
                 let id = cluster.id(0);
                 assert_eq!(cluster.partition(0).descriptor.term, term);
@@ -262,10 +269,10 @@ fn owner_stays_if_it_reconnects_quickly_or_has_no_successor() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
     let old = cluster.owner(0).unwrap();
 
-    cluster.elector.disconnect(Run { node: old, incarnation: 1 }, cluster.now);
+    cluster.elector.disconnect(Run { node: NodeId::of(old), incarnation: 1 }, cluster.now);
     cluster.pass(50);
     assert_eq!(cluster.look(), Decisions::default());
-    cluster.elector.connect(Run { node: old, incarnation: 1 }, cluster.now);
+    cluster.elector.connect(Run { node: NodeId::of(old), incarnation: 1 }, cluster.now);
     cluster.pass(5000);
     assert_eq!(cluster.look(), Decisions::default());
 
@@ -287,11 +294,11 @@ fn fail_closed_waits_for_the_lease_unless_the_owner_released() {
         cluster.pass(3990);
         assert!(cluster.look().record.is_empty());
         if released {
-            let run = Run { node: old, incarnation: 1 };
+            let run = Run { node: NodeId::of(old), incarnation: 1 };
             cluster.elector.tell(
                 run,
                 cluster.id(0),
-                Epoch::named(1, NodeId(old)),
+                Epoch::named(1, NodeId::of(old)),
                 EpochEvent::Released,
             );
         } else {
@@ -315,7 +322,7 @@ fn fail_closed_waits_for_the_lease_of_an_owner_between_two_passes() {
     let epoch = cluster.partition(0).epoch;
     cluster.apply(Command::RecordOwners(vec![Won {
         partition: cluster.id(0),
-        epoch: Epoch::named(term, NodeId(next)),
+        epoch: Epoch::named(term, NodeId::of(next)),
         incarnation: 1,
         start: Some(LogPoint::default()),
         evidence: String::new(),
@@ -337,8 +344,8 @@ fn fail_closed_waits_for_the_lease_of_an_owner_between_two_passes() {
 fn a_higher_promise_or_a_failed_owner_costs_another_term() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
     let old = cluster.owner(0).unwrap();
-    let run = Run { node: old, incarnation: 1 };
-    cluster.elector.tell(run, cluster.id(0), Epoch::named(1, NodeId(old)), EpochEvent::Failed);
+    let run = Run { node: NodeId::of(old), incarnation: 1 };
+    cluster.elector.tell(run, cluster.id(0), Epoch::named(1, NodeId::of(old)), EpochEvent::Failed);
     cluster.look();
     cluster.look();
     assert_eq!(cluster.partition(0).epoch, Epoch::promise_of(2));
@@ -361,9 +368,14 @@ fn owner_that_never_serves_is_replaced_and_the_timeout_doubles() {
     let first = cluster.owner(0).unwrap();
     cluster.owners_begin = false;
     cluster.lose(first);
-    cluster.elector.connect(Run { node: first, incarnation: 1 }, cluster.now);
-    let run = Run { node: first, incarnation: 1 };
-    cluster.elector.tell(run, cluster.id(0), Epoch::named(1, NodeId(first)), EpochEvent::Fenced);
+    cluster.elector.connect(Run { node: NodeId::of(first), incarnation: 1 }, cluster.now);
+    let run = Run { node: NodeId::of(first), incarnation: 1 };
+    cluster.elector.tell(
+        run,
+        cluster.id(0),
+        Epoch::named(1, NodeId::of(first)),
+        EpochEvent::Fenced,
+    );
     let mut owners = Vec::new();
     for timeout in [8_000, 16_000] {
         cluster.look();
@@ -394,7 +406,12 @@ fn briefly_failed_replicas_can_still_be_elected() {
     let run = |node| Run { node, incarnation: 1 };
     let old = cluster.owner(0).unwrap();
     for node in 1..=3 {
-        cluster.elector.tell(run(node), id, Epoch::named(1, NodeId(old)), EpochEvent::Failed);
+        cluster.elector.tell(
+            run(NodeId::of(node)),
+            id,
+            Epoch::named(1, NodeId::of(old)),
+            EpochEvent::Failed,
+        );
     }
     cluster.look();
     cluster.look();
@@ -402,7 +419,7 @@ fn briefly_failed_replicas_can_still_be_elected() {
         let now = cluster.now;
         cluster.elector.answer(run(node), id, 2, Promise::Unable, now);
     };
-    (1..=3).for_each(|node| unable(&mut cluster, node));
+    (1..=3).for_each(|node| unable(&mut cluster, NodeId::of(node)));
     cluster.pass(501);
     assert_eq!(cluster.look().stranded, 1);
     assert!(cluster.owner(0).is_none());
@@ -421,7 +438,12 @@ fn events_about_an_older_or_another_nodes_epoch_are_ignored() {
     let run = |node| Run { node, incarnation: 1 };
     let follower = 1 + old % 3;
 
-    cluster.elector.tell(run(follower), id, Epoch::named(1, NodeId(old)), EpochEvent::Failed);
+    cluster.elector.tell(
+        run(NodeId::of(follower)),
+        id,
+        Epoch::named(1, NodeId::of(old)),
+        EpochEvent::Failed,
+    );
     assert_eq!(
         cluster.look(),
         Decisions::default(),
@@ -434,8 +456,18 @@ fn events_about_an_older_or_another_nodes_epoch_are_ignored() {
     (1..=3).filter(|node| *node != old).for_each(|node| cluster.promise(node, 0, (1, 3)));
     cluster.look();
     let next = cluster.owner(0).unwrap();
-    cluster.elector.tell(run(next), id, Epoch::named(2, NodeId(next)), EpochEvent::Failed);
-    cluster.elector.tell(run(old), id, Epoch::named(1, NodeId(old)), EpochEvent::Fenced);
+    cluster.elector.tell(
+        run(NodeId::of(next)),
+        id,
+        Epoch::named(2, NodeId::of(next)),
+        EpochEvent::Failed,
+    );
+    cluster.elector.tell(
+        run(NodeId::of(old)),
+        id,
+        Epoch::named(1, NodeId::of(old)),
+        EpochEvent::Fenced,
+    );
     assert_eq!(cluster.look().elect.len(), 1);
 }
 
@@ -460,9 +492,9 @@ fn hundreds_of_owners_with_long_evidence_fit_into_an_entry() {
 fn after_a_recovery_replicas_report_their_terms_before_promising() {
     let mut cluster = Cluster::new(4, 3, 2, 1, Policy::ServeSettled);
     let known = cluster.partition(0).open_sets().remove(0);
-    let nodes: Vec<u32> = known.0.iter().map(|(node, _)| node.0).collect();
+    let nodes: Vec<u32> = known.0.iter().map(|(node, _)| node.get()).collect();
     let new_node = (1..=4).find(|node| !nodes.contains(node)).unwrap();
-    let members = [nodes[1], nodes[2], new_node].map(|node| (NodeId(node), storage(node)));
+    let members = [nodes[1], nodes[2], new_node].map(|node| (NodeId::of(node), storage(node)));
     let lost = ReportedTerm {
         term: 2,
         replica_set: (members.to_vec(), 2),
@@ -474,17 +506,23 @@ fn after_a_recovery_replicas_report_their_terms_before_promising() {
     cluster.view.begin_lineage(recovery);
     let tell = |cluster: &mut Cluster, node, newest: Option<&ReportedTerm>| {
         let told = ReportedTerms { storage: storage(node), promised: 2, newest: newest.cloned() };
-        cluster.elector.describe(Run { node, incarnation: 1 }, cluster.id(0), told);
+        cluster.elector.describe(
+            Run { node: NodeId::of(node), incarnation: 1 },
+            cluster.id(0),
+            told,
+        );
     };
 
     let first = cluster.look();
-    assert!(first.ask.is_empty() && nodes.iter().all(|n| first.describe.contains_key(&NodeId(*n))));
+    assert!(
+        first.ask.is_empty() && nodes.iter().all(|n| first.describe.contains_key(&NodeId::of(*n)))
+    );
     tell(&mut cluster, nodes[0], None);
     assert!(cluster.look().adopt.is_empty(), "one of three may not know");
     tell(&mut cluster, nodes[1], Some(&lost));
     let second = cluster.look();
     assert!(second.adopt.is_empty() && second.ask.is_empty(), "the other set has one answer");
-    assert!(second.describe.keys().map(|node| node.0).eq([new_node]));
+    assert!(second.describe.keys().map(NodeId::get).eq([new_node]));
     tell(&mut cluster, new_node, Some(&lost));
     assert_eq!(cluster.look().adopt.len(), 1);
 
@@ -494,7 +532,7 @@ fn after_a_recovery_replicas_report_their_terms_before_promising() {
     assert!(cluster.look().record.is_empty(), "acknowledged by the other two");
     cluster.promise(new_node, 0, (2, 9));
     cluster.look();
-    assert_eq!(cluster.partition(0).start.map(|start| start.end), Some(9));
+    assert_eq!(cluster.partition(0).start.map(|start| start.end.0), Some(9));
 }
 
 // The replicas' copy of the known term still names a set that has been retired, and one of its two
@@ -503,7 +541,7 @@ fn after_a_recovery_replicas_report_their_terms_before_promising() {
 fn after_a_recovery_a_retired_set_is_not_waited_for() {
     let mut cluster = Cluster::new(4, 3, 2, 1, Policy::ServeSettled);
     let known = cluster.partition(0).open_sets().remove(0);
-    let retired = (vec![known.0[0], (NodeId(9), storage(9))], 2);
+    let retired = (vec![known.0[0], (NodeId::of(9), storage(9))], 2);
     let term = cluster.partition(0).descriptor.term;
     let newest = ReportedTerm {
         term,
@@ -518,7 +556,7 @@ fn after_a_recovery_a_retired_set_is_not_waited_for() {
 
     for (node, storage) in known.0 {
         let told = ReportedTerms { storage, promised: term, newest: Some(newest.clone()) };
-        cluster.elector.describe(Run { node: node.0, incarnation: 1 }, cluster.id(0), told);
+        cluster.elector.describe(Run { node, incarnation: 1 }, cluster.id(0), told);
     }
 
     assert_eq!(cluster.look().adopt.len(), 1);
@@ -528,9 +566,9 @@ fn after_a_recovery_a_retired_set_is_not_waited_for() {
 fn a_successor_that_elected_itself_is_recorded_when_the_majority_is_back() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::SelfElect);
     let successor = 1 + cluster.owner(0).unwrap() % 3;
-    let epoch = Epoch(Epoch::named(1, NodeId(successor)).0 | 1 << 24);
+    let epoch = Epoch::from_packed(Epoch::named(1, NodeId::of(successor)).packed() | 1 << 24);
 
-    let run = Run { node: successor, incarnation: 1 };
+    let run = Run { node: NodeId::of(successor), incarnation: 1 };
     cluster.elector.tell(run, cluster.id(0), epoch, EpochEvent::Ready);
     cluster.look();
 
@@ -543,8 +581,8 @@ fn unrecorded_successor_that_restarted_does_not_block_the_election() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::SelfElect);
     let old = cluster.owner(0).unwrap();
     let successor = 1 + old % 3;
-    let epoch = Epoch(Epoch::named(1, NodeId(successor)).0 | 1 << 24);
-    let run = Run { node: successor, incarnation: 1 };
+    let epoch = Epoch::from_packed(Epoch::named(1, NodeId::of(successor)).packed() | 1 << 24);
+    let run = Run { node: NodeId::of(successor), incarnation: 1 };
     cluster.elector.tell(run, cluster.id(0), epoch, EpochEvent::Ready);
     cluster.register(successor, 2);
 
@@ -561,11 +599,11 @@ fn after_an_accepted_loss_the_lease_of_the_old_owner_is_waited_for() {
     let old = cluster.owner(0).unwrap();
     let survivor = 1 + old % 3;
     let gone = 1 + (old + 1) % 3;
-    cluster.apply(Command::NodeGone { node: NodeId(gone), incarnation: 1 });
+    cluster.apply(Command::NodeGone { node: NodeId::of(gone), incarnation: 1 });
     let partition = cluster.id(0);
     let expected_epoch = cluster.partition(0).epoch;
 
-    let replica = NodeId(survivor);
+    let replica = NodeId::of(survivor);
     cluster.apply(Command::AcceptLoss { partition, expected_epoch, replica });
     assert_eq!(cluster.owner(0), None, "the old owner may serve reads until its lease expires");
     cluster.look();
@@ -608,7 +646,7 @@ fn owner_that_dies_under_a_new_leader_is_replaced_at_once_under_either_policy() 
         let old = cluster.owner(0).unwrap();
         cluster.elector.reset();
         for node in 1..=3 {
-            cluster.elector.connect(Run { node, incarnation: 1 }, cluster.now);
+            cluster.elector.connect(Run { node: NodeId::of(node), incarnation: 1 }, cluster.now);
         }
         cluster.look();
         cluster.lose(old);
@@ -627,9 +665,9 @@ fn new_leader_gives_only_the_live_successors_of_an_absent_owner_time_to_report()
     cluster.elector.reset();
     for node in 1..=5 {
         if absent.contains(&node) {
-            cluster.apply(Command::NodeGone { node: NodeId(node), incarnation: 1 });
+            cluster.apply(Command::NodeGone { node: NodeId::of(node), incarnation: 1 });
         } else {
-            cluster.elector.connect(Run { node, incarnation: 1 }, cluster.now);
+            cluster.elector.connect(Run { node: NodeId::of(node), incarnation: 1 }, cluster.now);
         }
     }
 
@@ -647,11 +685,11 @@ fn a_node_with_thousands_of_partitions_is_replaced_in_one_go_and_evenly() {
     assert_eq!(cluster.look().elect.len(), lost.len());
     let asked = cluster.look().ask;
     for (node, ids) in asked {
-        ids.iter().for_each(|id| cluster.promise(node.0, id.index, (1, 3)));
+        ids.iter().for_each(|id| cluster.promise(node.get(), id.index, (1, 3)));
     }
     assert_eq!(cluster.look().record.len(), lost.len());
 
-    let owned: Vec<_> = (2..=5).map(|node| cluster.view.owned_count(NodeId(node))).collect();
+    let owned: Vec<_> = (2..=5).map(|node| cluster.view.owned_count(NodeId::of(node))).collect();
     assert_eq!(owned.iter().sum::<usize>(), 5000);
     assert!(owned.iter().all(|owned| (1150..=1350).contains(owned)), "{owned:?}");
 }
@@ -670,7 +708,7 @@ proptest! {
         let committed = sorted[1];
 
         for (step, node, milliseconds) in steps {
-            let run = Run { node, incarnation: 1 };
+            let run = Run { node: NodeId::of(node), incarnation: 1 };
             match step {
                 0 => cluster.elector.disconnect(run, cluster.now),
                 1 => cluster.elector.connect(run, cluster.now),
@@ -678,7 +716,7 @@ proptest! {
                 _ => cluster.pass(milliseconds),
             }
             for won in cluster.look().record {
-                prop_assert!(won.start.is_some_and(|start| start.end >= committed), "{won:?}");
+                prop_assert!(won.start.is_some_and(|start| start.end >= Offset(committed)), "{won:?}");
             }
         }
     }

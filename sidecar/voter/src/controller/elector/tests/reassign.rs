@@ -10,7 +10,7 @@ fn learners_become_members_only_once_all_follow_the_owner() {
     let epoch = cluster.partition(0).epoch;
     let old: Vec<NodeId> =
         cluster.partition(0).descriptor.replica_set.iter().map(|(node, _)| *node).collect();
-    let new_node = (1..=4).map(NodeId).find(|node| !old.contains(node)).unwrap();
+    let new_node = (1..=4).map(NodeId::of).find(|node| !old.contains(node)).unwrap();
     let replicas = vec![old[0], old[1], new_node];
     cluster.apply(Command::ChangeReplicas { partition: id, expected_epoch: None, replicas });
     let follow = |cluster: &mut Cluster, epoch, nodes: &[NodeId]| {
@@ -33,7 +33,7 @@ fn offline_old_member_does_not_block_a_learner() {
     let epoch = cluster.partition(0).epoch;
     let old: Vec<NodeId> =
         cluster.partition(0).descriptor.replica_set.iter().map(|(node, _)| *node).collect();
-    let new_node = (1..=4).map(NodeId).find(|node| !old.contains(node)).unwrap();
+    let new_node = (1..=4).map(NodeId::of).find(|node| !old.contains(node)).unwrap();
     let owner = cluster.partition(0).owner().unwrap();
     let others: Vec<NodeId> = old.iter().copied().filter(|node| *node != owner).collect();
     let replicas = vec![owner, others[0], new_node];
@@ -50,15 +50,15 @@ fn offline_old_member_does_not_block_a_learner() {
 fn node_is_emptied_a_few_replicas_at_a_time() {
     let mut cluster = Cluster::new(4, 3, 2, 80, Policy::ServeSettled);
     let duty = Duty::Emptying;
-    cluster.apply(Command::SetDuty { node: NodeId(1), duty, expected_version: None });
+    cluster.apply(Command::SetDuty { node: NodeId::of(1), duty, expected_version: None });
 
     let mut rounds = 0;
-    while cluster.view.replica_count(NodeId(1)) > 0 {
+    while cluster.view.replica_count(NodeId::of(1)) > 0 {
         cluster.pass(1001);
         let decisions = cluster.look();
         assert!(decisions.moved.len() <= 24, "eight for each of three");
         for (node, ids) in decisions.ask {
-            ids.iter().for_each(|id| cluster.promise(node.0, id.index, (1, 3)));
+            ids.iter().for_each(|id| cluster.promise(node.get(), id.index, (1, 3)));
         }
         let joining: Vec<_> = cluster
             .view
@@ -70,19 +70,19 @@ fn node_is_emptied_a_few_replicas_at_a_time() {
             cluster.elector.follow(id, epoch, members);
         }
         rounds += 1;
-        assert!(rounds < 200, "{} are left", cluster.view.replica_count(NodeId(1)));
+        assert!(rounds < 200, "{} are left", cluster.view.replica_count(NodeId::of(1)));
     }
 
     assert!(cluster.view.partitions().all(|(_, _, found)| found.descriptor.replica_set.len() == 3));
     let duty = Duty::Retired;
-    cluster.apply(Command::SetDuty { node: NodeId(1), duty, expected_version: None });
+    cluster.apply(Command::SetDuty { node: NodeId::of(1), duty, expected_version: None });
 }
 
 #[test]
 fn moves_to_a_gone_node_are_redirected() {
     let mut cluster = Cluster::new(5, 3, 2, 20, Policy::ServeSettled);
     let duty = Duty::Emptying;
-    cluster.apply(Command::SetDuty { node: NodeId(1), duty, expected_version: None });
+    cluster.apply(Command::SetDuty { node: NodeId::of(1), duty, expected_version: None });
     cluster.pass(501);
     let lost = cluster.look().moved[0].to;
     let bound_for_lost = |cluster: &Cluster| {
@@ -107,7 +107,7 @@ fn moves_to_a_gone_node_are_redirected() {
 #[test]
 fn emptying_a_gone_node_cancels_its_learner() {
     let mut cluster = Cluster::new(3, 2, 2, 1, Policy::ServeSettled);
-    let replicas: Vec<_> = (1..=3).map(NodeId).collect();
+    let replicas: Vec<_> = (1..=3).map(NodeId::of).collect();
     let node = *replicas.iter().find(|node| !cluster.partition(0).has_replica(**node)).unwrap();
     let partition = cluster.id(0);
     cluster.apply(Command::ChangeReplicas { partition, expected_epoch: None, replicas });
@@ -137,7 +137,7 @@ fn partitions_return_to_their_preferred_owners_sixteen_at_a_time() {
         cluster.look();
         cluster.pass(1001);
         for (node, ids) in cluster.look().ask {
-            ids.iter().for_each(|id| cluster.promise(node.0, id.index, (1, 3)));
+            ids.iter().for_each(|id| cluster.promise(node.get(), id.index, (1, 3)));
         }
         cluster.look();
         taken
@@ -158,7 +158,7 @@ fn partitions_return_to_their_preferred_owners_sixteen_at_a_time() {
     assert_eq!(first.len(), 16);
     assert!(first.iter().all(|elect| cluster.owner(elect.partition.index) == Some(1)));
     let moved = first[0].partition;
-    cluster.apply(Command::HandOver { partition: moved, expected_epoch: None, to: NodeId(2) });
+    cluster.apply(Command::HandOver { partition: moved, expected_epoch: None, to: NodeId::of(2) });
     (0..4).for_each(|_| drop(hold(&mut cluster)));
     assert_eq!(cluster.view.electing().count() + cluster.view.away().count(), 0);
     assert_eq!(cluster.owner(moved.index), Some(2), "the operator's choice stays");
@@ -201,9 +201,9 @@ fn sole_replica_serves_until_another_has_caught_up() {
     for duty in [Duty::Emptying, Duty::Drained] {
         let (mut cluster, old, new) = with_a_sole_replica();
         let id = cluster.id(0);
-        cluster.apply(Command::SetDuty { node: NodeId(old), duty, expected_version: None });
+        cluster.apply(Command::SetDuty { node: NodeId::of(old), duty, expected_version: None });
         if duty == Duty::Drained {
-            let replicas = vec![NodeId(old), NodeId(new)];
+            let replicas = vec![NodeId::of(old), NodeId::of(new)];
             let change = Command::ChangeReplicas { partition: id, expected_epoch: None, replicas };
             cluster.apply(change);
         }
@@ -215,7 +215,7 @@ fn sole_replica_serves_until_another_has_caught_up() {
         cluster.elector.follow(id, epoch, BTreeSet::new());
         cluster.pass(60_000);
         assert_eq!(cluster.look(), Decisions::default(), "{duty:?}");
-        cluster.elector.follow(id, epoch, BTreeSet::from([NodeId(new)]));
+        cluster.elector.follow(id, epoch, BTreeSet::from([NodeId::of(new)]));
         assert_eq!(cluster.look().join, [(id, epoch)]);
         cluster.pass(501);
         decide(&mut cluster, [(old, 5), (new, 5)]);
@@ -233,7 +233,7 @@ fn stuck_reassignment_does_not_block_an_election() {
     let owner = cluster.partition(0).owner().unwrap();
     let set = cluster.partition(0).descriptor.replica_set.clone();
     let other = set.iter().map(|(node, _)| *node).find(|node| *node != owner).unwrap();
-    let new_node = (1..=4).map(NodeId).find(|n| !cluster.partition(0).has_replica(*n)).unwrap();
+    let new_node = (1..=4).map(NodeId::of).find(|n| !cluster.partition(0).has_replica(*n)).unwrap();
     let replicas = vec![owner, other, new_node];
     cluster.apply(Command::ChangeReplicas { partition: id, expected_epoch: None, replicas });
     cluster.elector.follow(id, epoch, BTreeSet::from([other, new_node]));
@@ -253,8 +253,8 @@ fn a_node_that_failed_once_as_owner_gets_its_partition_back() {
     cluster.apply(Command::SetConfig { key, value, expected_version: None });
     let id = cluster.id(0);
     let first = cluster.owner(0).unwrap();
-    let run = Run { node: first, incarnation: 1 };
-    cluster.elector.tell(run, id, Epoch::named(1, NodeId(first)), EpochEvent::Failed);
+    let run = Run { node: NodeId::of(first), incarnation: 1 };
+    cluster.elector.tell(run, id, Epoch::named(1, NodeId::of(first)), EpochEvent::Failed);
     let elect = |cluster: &mut Cluster| {
         cluster.look();
         cluster.look();
@@ -284,7 +284,7 @@ fn stranded_partitions_do_not_block_a_drain() {
     assert!(stranded >= HANDED_OVER_MAX, "{stranded}");
 
     let duty = Duty::Drained;
-    cluster.apply(Command::SetDuty { node: NodeId(1), duty, expected_version: None });
+    cluster.apply(Command::SetDuty { node: NodeId::of(1), duty, expected_version: None });
 
     assert_eq!(cluster.look().elect.len(), HANDED_OVER_MAX);
 }
@@ -313,7 +313,7 @@ fn rejoin_is_cancelled_when_its_node_is_gone_and_emptied() {
         host: None,
     };
     cluster.view.apply_next(new_disk);
-    cluster.elector.connect(Run { node: node.0, incarnation: 2 }, cluster.now);
+    cluster.elector.connect(Run { node, incarnation: 2 }, cluster.now);
     cluster.pass(501);
     cluster.look();
     assert!(cluster.partition(0).joining.as_ref().unwrap().0.contains(&(node, storage(9))));

@@ -24,7 +24,7 @@ impl Cluster {
 
     fn start_with(&mut self, node: u32, place: &str, storage: StorageId) {
         let (host, rack) = place.split_at(1);
-        let incarnation = self.view.node(NodeId(node)).map_or(1, |it| it.incarnation + 1);
+        let incarnation = self.view.node(NodeId::of(node)).map_or(1, |it| it.incarnation + 1);
         let register = RegisterNode {
             name: format!("n{node}"),
             rack: rack.into(),
@@ -37,12 +37,12 @@ impl Cluster {
         let history = DirectoryHistory::new(storage, 1);
         self.command(Command::StartNode { node: register, history, host: Some(host.into()) })
             .unwrap();
-        self.elector.connect(Run { node, incarnation }, self.now);
+        self.elector.connect(Run { node: NodeId::of(node), incarnation }, self.now);
     }
 
     fn kill(&mut self, node: u32) {
-        let incarnation = self.view.node(NodeId(node)).unwrap().incarnation;
-        self.apply(Command::NodeGone { node: NodeId(node), incarnation });
+        let incarnation = self.view.node(NodeId::of(node)).unwrap().incarnation;
+        self.apply(Command::NodeGone { node: NodeId::of(node), incarnation });
     }
 
     fn command(&mut self, command: Command) -> Result<Done, Refusal> {
@@ -103,7 +103,7 @@ impl Cluster {
 
     fn empty(&mut self, node: u32) {
         self.apply(Command::SetDuty {
-            node: NodeId(node),
+            node: NodeId::of(node),
             duty: Duty::Emptying,
             expected_version: None,
         });
@@ -113,7 +113,7 @@ impl Cluster {
     fn step(&mut self) {
         self.pass(1001);
         for (node, ids) in self.look().ask {
-            ids.iter().for_each(|id| self.promise(node.0, id.index, (1, 3)));
+            ids.iter().for_each(|id| self.promise(node.get(), id.index, (1, 3)));
         }
         let changes = self.elector.take_set_changes();
         if !changes.is_empty() {
@@ -124,7 +124,7 @@ impl Cluster {
             else {
                 continue;
             };
-            let run = Run { node: owner.0, incarnation: partition.incarnation };
+            let run = Run { node: owner, incarnation: partition.incarnation };
             self.elector.tell(run, id, partition.epoch, EpochEvent::Ready);
             let intact = partition
                 .holders()
@@ -149,7 +149,7 @@ impl Cluster {
     /// Returns the distinct replica sets, each with its ack quorum.
     fn sets(&self) -> Vec<(Vec<u32>, u8)> {
         let sets = self.view.partitions().map(|(_, _, it)| {
-            let nodes = BTreeSet::from_iter(it.descriptor.replica_set.iter().map(|it| it.0.0));
+            let nodes = BTreeSet::from_iter(it.descriptor.replica_set.iter().map(|it| it.0.get()));
             (Vec::from_iter(nodes), it.descriptor.ack_quorum)
         });
         Vec::from_iter(BTreeSet::from_iter(sets))
@@ -198,13 +198,13 @@ fn new_leader_waits_for_a_long_gone_node_only_if_it_reports() {
         let mut outage = crate::member::Outage::default();
         outage.down_for = Duration::from_hours(1);
         outage.is_unheard = is_unheard;
-        cluster.conditions.outages.insert(NodeId(1), outage);
+        cluster.conditions.outages.insert(NodeId::of(1), outage);
 
         cluster.kill(1);
         (0..6).for_each(|_| cluster.step());
 
         let has_left =
-            |partition: &Partition| partition.target().iter().all(|(node, _)| node.0 != 1);
+            |partition: &Partition| partition.target().iter().all(|(node, _)| node.get() != 1);
         assert_eq!(
             cluster.view.partitions().all(|(.., partition)| has_left(partition)),
             is_unheard
@@ -253,7 +253,7 @@ fn partition_keeps_the_replicas_that_an_operator_has_named() {
     cluster.create(1, 3).unwrap();
 
     let partition = cluster.id(0);
-    let replicas = (1..=5).map(NodeId).collect();
+    let replicas = (1..=5).map(NodeId::of).collect();
     cluster.apply(Command::ChangeReplicas { partition, expected_epoch: None, replicas });
     cluster.settle();
 
@@ -269,7 +269,7 @@ fn impossible_declarations_change_nothing() {
 
     let refused = [(4, None, 0), (0, None, 0), (3, Some(4), 0), (3, None, 1), (3, None, 3)]
         .map(|(replicas, quorum, min)| cluster.declare(replicas, quorum, min).unwrap_err().code());
-    let on_one_host = cluster.view.check_target(cluster.id(0), &[1, 2, 3].map(NodeId));
+    let on_one_host = cluster.view.check_target(cluster.id(0), &[1, 2, 3].map(NodeId::of));
 
     assert_eq!(
         refused,
@@ -307,7 +307,7 @@ fn drain_keeps_one_replica_in_each_rack() {
     cluster.empty(1);
     cluster.settle();
 
-    assert_eq!([1, 4].map(|node| cluster.view.replica_count(NodeId(node))), [0, 24]);
+    assert_eq!([1, 4].map(|node| cluster.view.replica_count(NodeId::of(node))), [0, 24]);
 }
 
 #[test]
@@ -316,7 +316,7 @@ fn missing_replica_leaves_the_set_after_the_delay_and_joins_again() {
         let mut cluster = Cluster::located("a b c");
         cluster.create(1, 3).unwrap();
         let id = cluster.id(0);
-        let node = NodeId(3);
+        let node = NodeId::of(3);
         let report = |failed, well| {
             Command::NoteCopies(vec![CopiesTold { node, incarnation: 1, failed, well }])
         };
@@ -341,7 +341,7 @@ fn growing_set_does_not_wait_for_a_new_directory_that_has_lost_the_replica() {
     cluster.start(3, "c");
     cluster.kill(2);
     cluster.start_with(2, "b", storage(9));
-    let node = NodeId(2);
+    let node = NodeId::of(2);
     let failed = vec![(cluster.id(0), ReplicaFault::Missing)];
     let incarnation = cluster.view.node(node).unwrap().incarnation;
     cluster.apply(Command::NoteCopies(vec![CopiesTold {
@@ -365,8 +365,8 @@ fn change_is_cancelled_if_its_quorum_needs_a_member_that_was_given_up() {
     cluster.create(1, 3).unwrap();
     cluster.start(4, "d");
     let partition = cluster.id(0);
-    let node = NodeId(3);
-    let replicas = vec![node, NodeId(4)];
+    let node = NodeId::of(3);
+    let replicas = vec![node, NodeId::of(4)];
     let failed = vec![(partition, ReplicaFault::Missing)];
 
     cluster.apply(Command::ChangeReplicas { partition, expected_epoch: None, replicas });
@@ -387,19 +387,19 @@ fn change_is_cancelled_if_its_quorum_needs_a_member_that_was_given_up() {
 fn gone_node_is_rebuilt_after_the_delay_unless_many_are_gone_or_space_is_short() {
     let mut cluster = Cluster::located("a b c d e");
     cluster.create(20, 3).unwrap();
-    let held = cluster.view.replica_count(NodeId(1));
+    let held = cluster.view.replica_count(NodeId::of(1));
     let left_after = |cluster: &mut Cluster, minutes: u64| {
         cluster.settle();
         cluster.pass(minutes * 60_000);
         cluster.settle();
-        cluster.view.replica_count(NodeId(1))
+        cluster.view.replica_count(NodeId::of(1))
     };
 
     cluster.kill(1);
     assert_eq!(left_after(&mut cluster, 14), held);
     cluster.kill(2);
     assert_eq!(left_after(&mut cluster, 20), held);
-    cluster.conditions.short_of_space.extend((2..=5).map(NodeId));
+    cluster.conditions.short_of_space.extend((2..=5).map(NodeId::of));
     cluster.start(2, "b");
     assert_eq!(left_after(&mut cluster, 20), held);
     cluster.conditions.short_of_space.clear();
@@ -418,11 +418,11 @@ fn replica_is_rebuilt_only_on_a_node_with_room_for_it() {
             |room_bytes| DiskUsage { room_bytes, unlisted_bytes_max: 400, ..DiskUsage::default() };
         let rooms = [(2, 0), (4, rooms_bytes[0]), (5, rooms_bytes[1])];
         cluster.conditions.capacity =
-            rooms.into_iter().map(|(node, room)| (NodeId(node), usage(room))).collect();
+            rooms.into_iter().map(|(node, room)| (NodeId::of(node), usage(room))).collect();
         cluster.settle();
         cluster.pass(20 * 60_000);
         cluster.settle();
-        [1, 4, 5].map(|node| cluster.view.replica_count(NodeId(node)))
+        [1, 4, 5].map(|node| cluster.view.replica_count(NodeId::of(node)))
     };
 
     cluster.kill(1);
@@ -439,13 +439,13 @@ fn finished_copies_count_against_a_report_that_may_be_older() {
     cluster.start(4, "d");
     let usage = DiskUsage { room_bytes: 800, unlisted_bytes_max: 100, ..DiskUsage::default() };
     cluster.conditions.capacity =
-        [2, 4].map(|it| (NodeId(it), usage.clone())).into_iter().collect();
+        [2, 4].map(|it| (NodeId::of(it), usage.clone())).into_iter().collect();
 
     cluster.empty(1);
 
     let counts = [(); 15].map(|()| {
         cluster.step();
-        cluster.view.replica_count(NodeId(4))
+        cluster.view.replica_count(NodeId::of(4))
     });
 
     // Each copy takes two steps of a second, but the next ones wait for a report that has it.
@@ -481,7 +481,7 @@ fn pair_continues_on_either_member_only_if_its_stream_allows_that() {
     assert_eq!(cluster.sets(), [(vec![1, 2], 2)]);
     cluster.declare(2, None, 1).unwrap();
     cluster.settle();
-    assert_eq!((cluster.sets(), cluster.view.owned_count(NodeId(2))), (vec![(vec![2], 1)], 2));
+    assert_eq!((cluster.sets(), cluster.view.owned_count(NodeId::of(2))), (vec![(vec![2], 1)], 2));
     assert_eq!(cluster.declare(2, None, 0), Err(Refusal::ChangeUnderWay));
     cluster.start(1, "a");
     cluster.settle();
@@ -494,12 +494,12 @@ fn impaired_owner_gives_way_only_to_healthy_replicas() {
     cluster.create(3, 3).unwrap();
     let before = cluster.view.index;
 
-    cluster.conditions.impaired.extend([1, 2].map(NodeId));
+    cluster.conditions.impaired.extend([1, 2].map(NodeId::of));
     cluster.settle();
     assert_eq!(cluster.view.index, before);
-    cluster.conditions.impaired.remove(&NodeId(2));
+    cluster.conditions.impaired.remove(&NodeId::of(2));
     cluster.settle();
-    assert_eq!((cluster.view.owned_count(NodeId(1)), cluster.view.electing().count()), (0, 0));
+    assert_eq!((cluster.view.owned_count(NodeId::of(1)), cluster.view.electing().count()), (0, 0));
 }
 
 #[test]
@@ -508,12 +508,15 @@ fn only_groups_leave_the_ends_of_a_broken_link() {
         let mut cluster = Cluster::located("a b c");
         cluster.create_named(name, 3, 3).unwrap();
 
-        cluster.conditions.broken_links.extend([(NodeId(1), NodeId(2)), (NodeId(2), NodeId(1))]);
+        cluster
+            .conditions
+            .broken_links
+            .extend([(NodeId::of(1), NodeId::of(2)), (NodeId::of(2), NodeId::of(1))]);
         cluster.settle();
         cluster.pass(1_000_000);
         cluster.settle();
 
-        assert_eq!([1, 2, 3].map(|node| cluster.view.owned_count(NodeId(node))), expected);
+        assert_eq!([1, 2, 3].map(|node| cluster.view.owned_count(NodeId::of(node))), expected);
     }
 }
 
@@ -523,9 +526,17 @@ fn replica_that_failed_with_its_node_takes_over_once_the_node_works() {
     cluster.create_named(KAFKA_GROUPS_STREAM, 1, 3).unwrap();
     let id = cluster.id(0);
     let epoch = cluster.partition(0).epoch;
-    cluster.conditions.broken_links.extend([(NodeId(1), NodeId(2)), (NodeId(2), NodeId(1))]);
-    cluster.conditions.impaired.insert(NodeId(3));
-    cluster.elector.tell(Run { node: 3, incarnation: 1 }, id, epoch, EpochEvent::Failed);
+    cluster
+        .conditions
+        .broken_links
+        .extend([(NodeId::of(1), NodeId::of(2)), (NodeId::of(2), NodeId::of(1))]);
+    cluster.conditions.impaired.insert(NodeId::of(3));
+    cluster.elector.tell(
+        Run { node: NodeId::of(3), incarnation: 1 },
+        id,
+        epoch,
+        EpochEvent::Failed,
+    );
     cluster.settle();
     assert_eq!(cluster.owner(0), Some(1));
 
@@ -539,16 +550,16 @@ fn replica_that_failed_with_its_node_takes_over_once_the_node_works() {
 fn former_member_that_the_new_set_cannot_reach_is_not_asked() {
     let mut cluster = Cluster::located("a b c");
     cluster.create(1, 3).unwrap();
-    cluster.conditions.broken_links.insert((NodeId(1), NodeId(3)));
+    cluster.conditions.broken_links.insert((NodeId::of(1), NodeId::of(3)));
     let partition = cluster.id(0);
-    let replicas = vec![NodeId(1), NodeId(2)];
-    let run = Run { node: 1, incarnation: 2 };
+    let replicas = vec![NodeId::of(1), NodeId::of(2)];
+    let run = Run { node: NodeId::of(1), incarnation: 2 };
     let epoch = cluster.partition(0).epoch;
 
     cluster.apply(Command::ChangeReplicas { partition, expected_epoch: None, replicas });
     cluster.elector.tell(run, partition, epoch, EpochEvent::Released);
 
-    assert_eq!(Vec::from_iter(cluster.look().ask.into_keys()), [NodeId(1), NodeId(2)]);
+    assert_eq!(Vec::from_iter(cluster.look().ask.into_keys()), [NodeId::of(1), NodeId::of(2)]);
 }
 
 #[test]
@@ -557,9 +568,9 @@ fn status_names_a_failed_learner() {
     cluster.create(1, 2).unwrap();
     cluster.start(3, "c");
     let partition = cluster.id(0);
-    let replicas = [1, 2, 3].map(NodeId).into();
+    let replicas = [1, 2, 3].map(NodeId::of).into();
     let failed = vec![(partition, ReplicaFault::Missing)];
-    let told = CopiesTold { node: NodeId(3), incarnation: 1, failed, well: Vec::new() };
+    let told = CopiesTold { node: NodeId::of(3), incarnation: 1, failed, well: Vec::new() };
     cluster.apply(Command::NoteCopies(vec![told]));
     assert_eq!(cluster.view.name_failed_copies().count, 0);
 
@@ -576,15 +587,15 @@ fn replicas_of_a_node_that_stays_impaired_are_rebuilt() {
         let mut cluster = Cluster::located("a b c d e");
         cluster.create(5, replicas).unwrap();
         cluster.declare(replicas, None, min).unwrap();
-        let before = cluster.view.replica_count(NodeId(1));
-        cluster.conditions.impaired.extend(impaired.iter().copied().map(NodeId));
+        let before = cluster.view.replica_count(NodeId::of(1));
+        cluster.conditions.impaired.extend(impaired.iter().copied().map(NodeId::of));
         cluster.settle();
-        assert_eq!(cluster.view.replica_count(NodeId(1)), before);
+        assert_eq!(cluster.view.replica_count(NodeId::of(1)), before);
 
         cluster.pass(1_000_000);
         cluster.settle();
 
-        assert_eq!(cluster.view.replica_count(NodeId(1)), if is_rebuilt { 0 } else { before });
+        assert_eq!(cluster.view.replica_count(NodeId::of(1)), if is_rebuilt { 0 } else { before });
         assert!(cluster.sets().iter().all(|(nodes, _)| nodes.len() == usize::from(replicas)));
     }
 }
@@ -609,7 +620,7 @@ proptest! {
                 2 => cluster.pass(1_000_000),
                 3 => cluster.empty(1),
                 4 => drop(cluster.declare(replicas, Some(replicas), min)),
-                5 => cluster.conditions.impaired = [NodeId(node)].into(),
+                5 => cluster.conditions.impaired = [NodeId::of(node)].into(),
                 _ => drop(cluster.declare(replicas, None, min)),
             }
             (0..steps).for_each(|_| cluster.step());
@@ -636,9 +647,9 @@ fn change_to_a_pair_with_a_missing_replica_falls_back_and_can_be_corrected() {
     let change = |nodes: [u32; 2]| Command::ChangeReplicas {
         partition,
         expected_epoch: None,
-        replicas: nodes.map(NodeId).into(),
+        replicas: nodes.map(NodeId::of).into(),
     };
-    let node = NodeId(3);
+    let node = NodeId::of(3);
     let failed = vec![(partition, ReplicaFault::Missing)];
     cluster.apply(Command::NoteCopies(vec![CopiesTold {
         node,
@@ -661,9 +672,9 @@ fn set_does_not_shrink_while_it_cannot_be_sealed() {
     let mut cluster = Cluster::located("a b c");
     cluster.create(1, 3).unwrap();
     let before = cluster.partition(0).clone();
-    for node in (1..=3).filter(|node| before.owner() != Some(NodeId(*node))) {
-        let incarnation = cluster.view.node(NodeId(node)).unwrap().incarnation;
-        cluster.elector.disconnect(Run { node, incarnation }, cluster.now);
+    for node in (1..=3).filter(|node| before.owner() != Some(NodeId::of(*node))) {
+        let incarnation = cluster.view.node(NodeId::of(node)).unwrap().incarnation;
+        cluster.elector.disconnect(Run { node: NodeId::of(node), incarnation }, cluster.now);
     }
     cluster.pass(10_000);
 
