@@ -36,7 +36,7 @@ impl PeerTable {
 
     /// Returns the name of a node, or its id if the voters have not announced the node yet.
     pub(crate) fn name_of(&self, node: NodeId) -> String {
-        self.known_name(node).unwrap_or_else(|| node.to_string())
+        self.known_name(node).unwrap_or_else(|| node.get().to_string())
     }
 
     pub(crate) fn known_name(&self, node: NodeId) -> Option<String> {
@@ -50,8 +50,11 @@ mod tests {
 
     #[test]
     fn update_replaces_the_named_peers_and_keeps_the_others() {
-        let peer =
-            |node, address: &str| Peer { node, address: address.into(), name: format!("n{node}") };
+        let peer = |node: NodeId, address: &str| Peer {
+            node,
+            address: address.into(),
+            name: node.to_string(),
+        };
         let table = PeerTable::default();
         table.update([peer(NodeId::of(2), "old:1"), peer(NodeId::of(3), "other:1")]);
 

@@ -237,7 +237,7 @@ impl LeaseTable {
         }
         for (node, lease) in self.nodes.iter_mut().filter(|(_, lease)| is_expired(lease)) {
             let waited = now.since(lease.counted_from);
-            assert!(waited > self.rules.lease, "n{node} is gone only after its lease: {waited:?}");
+            assert!(waited > self.rules.lease, "{node} is gone only after its lease: {waited:?}");
             lease.is_condemned = true;
             decision.gone.push(Run { node: *node, incarnation: lease.incarnation });
         }

@@ -221,7 +221,7 @@ fn a_closed_connection_leads_to_the_owner_with_the_highest_log() {
     cluster.lose(old);
     assert_eq!(cluster.look().elect.len(), 1);
     let asked = cluster.look().ask;
-    assert!(asked.keys().map(NodeId::get).eq(others.iter().copied()), "{asked:?}");
+    assert!(asked.keys().copied().map(NodeId::get).eq(others.iter().copied()), "{asked:?}");
     cluster.promise(others[0], 0, (1, 7));
     assert!(cluster.look().record.is_empty(), "one promise of three does not seal");
     cluster.promise(others[1], 0, (1, 9));
@@ -522,7 +522,7 @@ fn after_a_recovery_replicas_report_their_terms_before_promising() {
     tell(&mut cluster, nodes[1], Some(&lost));
     let second = cluster.look();
     assert!(second.adopt.is_empty() && second.ask.is_empty(), "the other set has one answer");
-    assert!(second.describe.keys().map(NodeId::get).eq([new_node]));
+    assert!(second.describe.keys().copied().map(NodeId::get).eq([new_node]));
     tell(&mut cluster, new_node, Some(&lost));
     assert_eq!(cluster.look().adopt.len(), 1);
 
