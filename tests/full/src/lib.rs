@@ -123,6 +123,7 @@ mod tests {
     fn probes_reach_elections_device_errors_and_deletions_without_a_violation() {
         let mut unreached: Vec<fn(&Reached) -> usize> = vec![
             |reached| reached.self_elections,
+            |reached| reached.fresh_reads,
             |reached| reached.seals,
             |reached| reached.stopped_replicas,
             |reached| reached.deletions,

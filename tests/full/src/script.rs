@@ -43,6 +43,8 @@ pub struct Reached {
     pub transactions: usize,
     /// The elections whose winning log the probes have seen.
     pub seals: usize,
+    /// The probes' linearizable reads that were answered.
+    pub fresh_reads: usize,
     /// The replicas that the probes have seen stop after a device error.
     pub stopped_replicas: usize,
     /// The probes' trims and retention passes that have deleted records.

@@ -38,7 +38,7 @@ struct Arguments {
     /// Runs this workload in every seed [default: each in turn].
     #[arg(long)]
     workload: Option<Workload>,
-    /// Injects only these kinds of fault [default: all].
+    /// Draws the random faults only from these kinds. Workloads add faults of their own.
     #[arg(long, value_delimiter = ',', value_parser = parse_fault)]
     faults: Vec<Fault>,
     /// Checks neither liveness nor truth.
@@ -107,6 +107,7 @@ impl Total {
             ("dead_letters", reached.dead_letters),
             ("transactions", reached.transactions),
             ("seals", reached.seals),
+            ("fresh_reads", reached.fresh_reads),
             ("stopped_replicas", reached.stopped_replicas),
             ("deletions", reached.deletions),
         ] {

@@ -194,6 +194,7 @@ impl Machine {
         self.shift_clock(-self.clock_ahead_s);
         self.hardware.group().resume();
         if self.process.is_none() || self.faults().any(|fault| fault == Fault::LostFiles) {
+            self.has_disk_error = false;
             self.restart();
         }
         std::mem::take(&mut self.faults)

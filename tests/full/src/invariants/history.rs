@@ -118,7 +118,7 @@ pub enum Event {
         /// The epoch.
         epoch: Epoch,
     },
-    /// A replica's durable promise, from a promise response or from recovery.
+    /// A replica's durable promise.
     Promised {
         /// The partition.
         log: Log,

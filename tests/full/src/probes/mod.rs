@@ -23,7 +23,7 @@ use self::recorder::Recorder;
 pub(crate) use self::streams::keeps_policy;
 use self::streams::{COUNTER, Streams};
 use crate::invariants::content::BULK_CLIENT_FIRST;
-use crate::invariants::history::{Event, Log};
+use crate::invariants::history::{Event, Log, ReadKind};
 use crate::invariants::{checkers, trace};
 use crate::operator::Operator;
 use crate::script::{PACE, Reached, hurry_before_faults};
@@ -129,6 +129,7 @@ fn check(cluster: &Cluster, recorder: &Recorder<'_>) -> Reached {
         match entry.event {
             Event::Acknowledged { .. } => reached.acknowledged += 1,
             Event::Owns { epoch, .. } if epoch.ballot() > 0 => reached.self_elections += 1,
+            Event::Read { kind: ReadKind::Fresh, .. } => reached.fresh_reads += 1,
             Event::Sealed { .. } => reached.seals += 1,
             Event::Stopped { .. } => reached.stopped_replicas += 1,
             Event::Deleted { .. } => reached.deletions += 1,

@@ -23,6 +23,9 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(2);
 /// The nodes are also sampled around each request.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 
+/// A node without a fault has made its promise durable after this time.
+const DURABLE_WITHIN: Duration = Duration::from_secs(2);
+
 /// A replica that is open on a node.
 #[derive(Clone, Debug)]
 pub(super) struct Replica {
@@ -40,6 +43,9 @@ struct Sample {
     ordinal: u32,
     incarnation: u32,
     promised: Option<Epoch>,
+    /// Since when the replica has had that promise, and no fault.
+    calm_since: Option<Duration>,
+    durable: Option<Epoch>,
     /// The last epoch that it has served in.
     served: Option<Epoch>,
     is_owner: bool,
@@ -112,6 +118,7 @@ impl Recorder<'_> {
         let name = self.name(log);
         let mut replicas = Vec::new();
         let mut leased_owners = Vec::new();
+        let faults = self.cluster.faults();
         for &node in &self.nodes {
             let Some((incarnation, engine)) = node::engine(node) else { continue };
             let Some(gate) = node::gate_status(node) else { continue };
@@ -131,6 +138,10 @@ impl Recorder<'_> {
             };
             let run = sample.follow(engine.storage(), process);
             sample.update(log, run, &engine, &status, |event| self.note(event));
+            let is_calm = faults.iter().all(|(_, faulty)| *faulty != node) && !sample.is_stopped;
+            if let Some(epoch) = sample.newly_durable(self.now(), is_calm) {
+                self.note(Event::Promised { log, by: run, epoch });
+            }
             if matches!(gate.lease, LeaseState::Usable { .. }) {
                 leased_owners.extend(status.owned.map(|epoch| (run, epoch)));
             }
@@ -216,6 +227,13 @@ impl Sample {
         NodeRun { storage: ordinal - 1, ..process }
     }
 
+    /// Returns the promise once, when it must have become durable.
+    fn newly_durable(&mut self, now: Duration, is_calm: bool) -> Option<Epoch> {
+        self.calm_since = is_calm.then(|| self.calm_since.unwrap_or(now));
+        let is_due = now - self.calm_since? >= DURABLE_WITHIN && self.durable != self.promised;
+        is_due.then(|| *self.durable.insert(self.promised.unwrap_or_default()))
+    }
+
     fn update(
         &mut self,
         log: Log,
@@ -229,6 +247,7 @@ impl Sample {
             note(Event::Released { log, by, epoch });
         }
         if self.promised.replace(status.promised) != Some(status.promised) {
+            self.calm_since = None;
             note(Event::Promising { log, by, epoch: status.promised });
         }
         let serving = engine.partition(&status.id).and_then(|replica| replica.serving_epoch());
