@@ -39,6 +39,7 @@ def test_answers_match_and_all_default_configs_are_accepted(
     assert own.keys() == defaults.keys() | {"palisade.majority.policy"}
 
 
+@pytest.mark.alone
 @pytest.mark.timeout(300 + 10 * int(HISTORIES[1]))
 def test_outcomes_of_histories_match(unstarted: Cluster, tmp_path: Path) -> None:
     unstarted.start_single_broker(FLAGS)

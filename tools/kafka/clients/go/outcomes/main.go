@@ -17,7 +17,7 @@ import (
 
 const (
 	stepsPerSeed = 16
-	// A history mostly waits.
+	// One history mostly waits, and this many keep two cores busy.
 	seedsAtOnce = 12
 )
 
