@@ -9,14 +9,15 @@ from pathlib import Path
 
 from member import Member
 from records import Record
-from waiting import DEADLINE_S
+from waiting import DEADLINE_S, JVM_START_S, starting_jvms
 
 # `.ci/kafka-clients` puts the Java and Go programs here.
 BUILT = (Path(__file__).parent / "../../../../target/kafka-clients").resolve()
 
 
 def run(command: list[str], stdin: str = "") -> str:
-    return subprocess.check_output(command, input=stdin, encoding="utf-8", timeout=DEADLINE_S)
+    timeout = DEADLINE_S + (JVM_START_S if "java" in command else 0)
+    return subprocess.check_output(command, input=stdin, encoding="utf-8", timeout=timeout)
 
 
 def follow(command: list[str], member: Member, on_line: Callable[[str], None]) -> None:
@@ -24,9 +25,12 @@ def follow(command: list[str], member: Member, on_line: Callable[[str], None]) -
     child = subprocess.Popen(
         command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, encoding="utf-8"
     )
+    if "java" in command:
+        starting_jvms.add(child.pid)
 
     def read() -> None:
         for line in child.stdout or ():
+            starting_jvms.discard(child.pid)
             print(f"{command[0]} {child.pid}: {line[:300].rstrip()}", file=sys.stderr)
             on_line(line)
 
@@ -40,6 +44,7 @@ def follow(command: list[str], member: Member, on_line: Callable[[str], None]) -
     finally:
         child.kill()
         reader.join()
+        starting_jvms.discard(child.pid)
 
 
 def follow_json(command: list[str], member: Member) -> None:
