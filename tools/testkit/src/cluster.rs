@@ -208,7 +208,7 @@ impl Cluster {
     }
 
     /// Lets the two clocks that measure a member's leases run fast or slow until it is healed, by
-    /// parts per million. At -1,000,000 a clock stands still.
+    /// parts per million. A drift of -1,000,000 stops a clock.
     pub fn drift_clocks(&self, member: Member, boottime_ppm: i32, monotonic_ppm: i32) {
         self.machine(member).drift_clocks(boottime_ppm, monotonic_ppm);
         self.note(format!(
